@@ -77,6 +77,10 @@ func printQuestion(w io.Writer, q admin.Question) {
 		printDoubt(w, q)
 		return
 	}
+	if q.Kind == "move" {
+		printMoveQuestion(w, q)
+		return
+	}
 	if q.Kind == "identity" || q.Kind == "order" {
 		printStudyQuestion(w, q)
 		return
@@ -115,6 +119,16 @@ func printStudyQuestion(w io.Writer, q admin.Question) {
 		printAnswer(w, q, "serve", "it belongs to the order's patient")
 	}
 	fmt.Fprintf(w, "next      osteon study move %s --patient ID --reason TEXT (it belongs to somebody else)\n", q.Study)
+}
+
+// printMoveQuestion prints a study whose move a person has to confirm.
+func printMoveQuestion(w io.Writer, q admin.Question) {
+	fmt.Fprintf(w, "%s: an earlier move has put images under this patient; check that they belong there\nstudy     %s\n", q.ID, q.Study)
+	printDifferences(w, q, "THIS PATIENT", "RECEIVED AS")
+	printConsequences(w, q.Consequences)
+	printAnswer(w, q, "keep", "all images belong to this patient")
+	fmt.Fprintln(w, "next      osteon qc undo NUMBER --reason TEXT (they do not; osteon qc history has the move's number)")
+	fmt.Fprintln(w, "If the question stays after the undo, answer keep only if the remaining images are this patient's.")
 }
 
 func printDifferences(w io.Writer, q admin.Question, served, other string) {

@@ -123,6 +123,7 @@ func printUnrecorded(w io.Writer, r *keys.Restored) {
 		fmt.Fprintln(w, "This backup has the format of an earlier release, and lacks the issuers that images got on arrival. "+
 			"An image that names no issuer will get that of its sender. Check each sender's issuer and character set with osteon ae list before the rescue. "+
 			"If all unregistered senders had one issuer, name it with osteon ae add OSTEON_RESCUE --issuer ISSUER.")
+		fmt.Fprintln(w, "The backup does not record the former patients of moved studies. After the rescue, answer the move questions in osteon qc list.")
 	}
 	if r.NoSites {
 		fmt.Fprintln(w, "It also lacks the sites of the old nodes. Rescued studies will belong to no site, so roles that are limited to a site will not see them.")

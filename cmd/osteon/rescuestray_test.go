@@ -2,6 +2,7 @@ package main
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,19 +35,15 @@ func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
 	old.ransack("shards")
 
 	next := startLoneRing(t, dir, "next", "a", "restore", newer, "--identity", key)
+	next.put("2.25.1.4", "CT", "", "D", "DELTA^DORA") // a scanner is quicker than the rescue
 	refill := []string{
 		"rescue", "--shards", old.at.Dir, "--identity", key, "--original", "--store", "OSTEON@" + next.at.DIMSE,
 		"--out", t.TempDir(), "--keys",
 	}
 	for _, backup := range []string{older, newer} {
-		got := osteon(t, append(refill, backup)...)
-		if got.code != 5 || !strings.Contains(got.out, "of study 2.25.2,") || !strings.Contains(got.out, "osteon study undo") {
-			t.Fatalf("with %s: got %+v", backup, got)
-		}
+		must(t, nil, append(refill, backup)...)
 	}
-	next.run("study", "undo", "2", "--reason", "test")
-	must(t, nil, append(refill, newer)...)
-	for uid, want := range map[string]string{"2.25.1.2": "B", "2.25.1.3": "C", "2.25.2.2": "B"} {
+	for uid, want := range map[string]string{"2.25.1.2": "B", "2.25.1.3": "C", "2.25.1.4": "D", "2.25.2.2": "B"} {
 		if got := next.shown(uid).Whose.Patient.ID; got != want {
 			t.Errorf("%s belongs to %s, want %s", uid, got, want)
 		}
@@ -81,12 +78,40 @@ func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 		"rescue", "--shards", old.at.Dir, "--identity", key, "--original", "--store", "OSTEON@" + next.at.DIMSE,
 		"--out", t.TempDir(), "--keys", backup,
 	}
-	if got := osteon(t, refill...); got.code != 5 || !strings.Contains(got.out, "refused     study 2.25.1:") {
-		t.Fatalf("got %+v", got)
-	}
-	next.run("study", "undo", "2", "--reason", "test")
 	must(t, nil, refill...)
 	if got := next.shown("2.25.1.2").Whose.Patient.ID; got != "B" {
+		t.Errorf("B's image belongs to %s", got)
+	}
+}
+
+func TestAPersonConfirmsTheMoveOfAnEmptiedStudy(t *testing.T) {
+	t.Parallel()
+	r := startLoneRing(t, t.TempDir(), "only", "a", "init")
+	r.put("2.25.3.1", "CT", "", "C", "GAMMA^CARL")
+	r.put("2.25.1.1", "CT", "", "A", "ALPHA^ANNA")
+	r.run("study", "move", "2.25.1", "--patient", "C", "--reason", "test")
+	r.run("study", "delete", "2.25.1", "--instance", "2.25.1.1", "--force", "--reason", "test")
+	r.put("2.25.1.2", "CT", "", "B", "BETA^BORIS")
+	wantQuestioned := func(want bool) {
+		t.Helper()
+		if got, _, err := r.Archive().Queries().Questioned(t.Context(), "2.25.1"); got != want || err != nil {
+			t.Fatalf("the study is in question: %v, %v", got, err)
+		}
+	}
+
+	id := regexp.MustCompile(`move-\w+`).FindString(osteon(t, "qc", "list", "--dir", r.at.Dir).out)
+	got := osteon(t, "qc", "show", id, "--dir", r.at.Dir)
+	if !regexp.MustCompile(`PatientName +GAMMA\^CARL +BETA\^BORIS`).MatchString(got.out) {
+		t.Fatalf("got %+v", got)
+	}
+	wantQuestioned(true)
+	r.run("qc", "resolve", id, "keep", "--reason", "test")
+	wantQuestioned(false)
+	r.run("qc", "undo", "2", "--reason", "test")
+	wantQuestioned(true)
+	r.run("qc", "undo", "1", "--reason", "test")
+	wantQuestioned(false)
+	if got := r.shown("2.25.1.2").Whose.Patient.ID; got != "B" {
 		t.Errorf("B's image belongs to %s", got)
 	}
 }
@@ -95,5 +120,14 @@ func TestACertainLossIsNotCalledUnconfirmed(t *testing.T) {
 	r := &rescue.Report{LostPacks: 2, LostInstances: 7, UnconfirmedPacks: 1, UnconfirmedInstances: 4}
 	if got := lossOf(r); !strings.Contains(got, "3 instances were not rescued") || !strings.Contains(got, "4 instances are not confirmed") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestARescueThatMayHaveMissedImagesSaysToKeepTheDisks(t *testing.T) {
+	for i, r := range []rescue.Report{{Unsealed: 1, UnsealedRescued: 1}, {Unsealed: 1}, {UnknownShards: 1}, {UnderDeletedUIDs: 1}} {
+		var out strings.Builder
+		if printRescue(&out, &r, "out"); strings.Contains(out.String(), "the old disks") != (i > 0) {
+			t.Errorf("%+v: got %q", r, out.String())
+		}
 	}
 }

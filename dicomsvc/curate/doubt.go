@@ -5,15 +5,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
-// This file handles the studies that contradict their patient or their order.
+// This file handles the studies that contradict their patient or their order, or whose move is
+// unconfirmed.
 
 func (s *Service) verdict(ctx context.Context, study string) (identity.Verdict, error) {
 	if s.cfg.Identities == nil {
@@ -35,10 +38,14 @@ func (s *Service) settleStudy(ctx context.Context, d *Decision, item catalog.QCI
 	switch {
 	case err != nil:
 		return err
+	case v.Kind == catalog.QCMove && v.Claim.Patient.ID == "":
+		return fmt.Errorf("%w: the study has no patient; give it one with osteon study move, or undo the earlier move with osteon qc undo", status.ErrConflict)
 	case answer == AnswerKeep:
 		d.To, traits = v.Claim.Patient, v.Claim.Filed
 	case answer == AnswerServe && v.Kind == catalog.QCOrder && v.Patient.ID != "":
 		d.To = v.Patient
+	case v.Kind == catalog.QCMove:
+		return fmt.Errorf("%w: answer keep if the images belong to the study's patient; otherwise undo the move with osteon qc undo", status.ErrConflict)
 	default:
 		return fmt.Errorf("%w: answer keep if the study belongs to the patient whom its ID names; otherwise give it to its patient with osteon study move", status.ErrConflict)
 	}
@@ -88,6 +95,9 @@ func (s *Service) contradictions(ctx context.Context, p catalog.Principal, study
 			v.Patient, v.Traits = catalog.PatientKey{}, catalog.Traits{Name: "(beyond your limits)"}
 		}
 	}
+	if v.Kind == catalog.QCMove && err == nil {
+		return s.moveDifferences(ctx, v)
+	}
 	own := v.Claim
 	return []Difference{
 		{"PatientName", own.Own.Name, v.Traits.Name}, {"PatientID", own.Named.ID, v.Patient.ID},
@@ -114,4 +124,77 @@ func (s *Service) screenPatients(ctx context.Context, c *catalog.Correction) err
 		}
 	}
 	return nil
+}
+
+// A person is a patient as one study or instance describes them.
+type person struct {
+	catalog.PatientKey
+	catalog.Traits
+}
+
+// moveDifferences compares the patient whom the answer keep confirms with the people whom it renames.
+// It adds the patient of the order or the registry whom the study contradicts.
+func (s *Service) moveDifferences(ctx context.Context, v identity.Verdict) ([]Difference, error) {
+	claim := v.Claim
+	others, err := s.receivedAs(ctx, claim.Doubt.Study)
+	if err != nil {
+		return nil, err
+	}
+	kept := person{claim.Patient, claim.Filed}
+	if accepted, err := s.acceptedPatient(ctx, claim.Patient); err == nil {
+		kept.Traits = catalog.TraitsOf(accepted)
+	} else if !status.IsNotFound(err) {
+		return nil, err
+	}
+	if claim.Own.Contradicts(kept.Traits) {
+		others = append(others, person{claim.Named, claim.Own})
+	}
+	if against := (person{v.Patient, v.Traits}); against.Known() && against != kept {
+		others = append(others, against)
+	}
+	row := func(keyword string, value func(person) string) Difference {
+		var values []string
+		for _, other := range others {
+			values = append(values, value(other))
+		}
+		return Difference{keyword, value(kept), strings.Join(values, `\`)}
+	}
+	return []Difference{
+		row("PatientName", func(p person) string { return p.Name }),
+		row("PatientID", func(p person) string { return p.ID }),
+		row("IssuerOfPatientID", func(p person) string { return p.Issuer }),
+		row("PatientBirthDate", func(p person) string { return p.BirthDate }),
+		row("PatientSex", func(p person) string { return p.Sex }),
+	}, nil
+}
+
+// receivedAs returns the people whom the originals of a study's renamed instances describe.
+func (s *Service) receivedAs(ctx context.Context, study string) (people []person, _ error) {
+	mixed, err := s.catalog.Mixed(ctx, study) // then one ID can stand for several people in a series
+	if err != nil {
+		return nil, err
+	}
+	var last catalog.Instance
+	for in, err := range s.catalog.Served(ctx, study, "") {
+		if err != nil {
+			return nil, err
+		}
+		named := in.Instance.PatientKey
+		known := !mixed && named == last.PatientKey && in.Instance.SeriesInstanceUID == last.SeriesInstanceUID
+		if known || in.Whose.Stray || !in.Whose.Refiled && named.ID != "" {
+			continue
+		}
+		last = in.Instance
+		header, err := s.cfg.Source.StoredHeader(ctx, retrieve.NewInstance(in.Located))
+		if err != nil {
+			return nil, err
+		}
+		p := person{named, catalog.Traits{
+			Name: header.String(dicom.PatientName), BirthDate: header.String(dicom.PatientBirthDate), Sex: header.String(dicom.PatientSex),
+		}}
+		if !slices.Contains(people, p) {
+			people = append(people, p)
+		}
+	}
+	return people, nil
 }

@@ -109,7 +109,11 @@ func (w witnesses) judge(c catalog.Claim) Verdict {
 func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (list []Verdict, err error) {
 	own, err := r.Claim(ctx, uid)
 	if err != nil || own.Patient.ID == "" || plant.Is(plant.ContradictionIgnored) {
-		return []Verdict{{Claim: own}}, err
+		v := Verdict{Claim: own}
+		if own.Doubt.Kind == catalog.QCMove {
+			v.Kind = catalog.QCMove
+		}
+		return []Verdict{v}, err
 	}
 	claims, err1 := r.Claims(ctx, own.Patient)
 	registered, err2 := s.registered(ctx, r, own.Patient)
@@ -129,6 +133,9 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 			v.Kind = c.Doubt.Kind
 		} else if err = judgeHalfRenamed(ctx, r, &v, registered); err == nil && (c.Doubt.Study == uid || c.Doubt.Kind != 0 || v.Kind != 0) {
 			err = s.judgeByOrder(ctx, r, &v)
+		}
+		if c.Doubt.Kind == catalog.QCMove { // only a person ends it
+			v.Kind = catalog.QCMove
 		}
 		if v.Kind == 0 && len(accepted) < witnessesMax && !slices.Contains(accepted[1:], c.Filed) {
 			accepted = append(accepted, c.Filed)

@@ -246,9 +246,6 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	apart := false
 	if err == nil && rescued != nil {
 		apart, err = s.redeem(ctx, req, rescued, facts.Issuer, &item.Instance)
-		if err == nil && rescued.Stray {
-			err = s.checkStray(ctx, item)
-		}
 		if facts.PatientID != "" {
 			*patient = item.PatientKey
 		}

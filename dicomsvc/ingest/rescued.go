@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"osteon/dicomsvc/dicom"
@@ -76,43 +75,6 @@ func (s *Service) charsetOf(header *dicom.Dataset, sender *catalog.AE, v *vouche
 func (s *Service) beginsStudy(ctx context.Context, in *catalog.Instance) bool {
 	_, err := s.cfg.Catalog.Study(ctx, in.StudyInstanceUID)
 	return err != nil
-}
-
-// checkStray refuses a stray instance if a move that was meant for its study's patient would apply
-// to its own. That is so if it begins a study that was moved, or that series were moved into or out
-// of. It is also so if another instance of its patient has begun a moved study.
-func (s *Service) checkStray(ctx context.Context, item catalog.AddItem) error {
-	corrections, err := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, item.StudyInstanceUID)
-	refuse := slices.ContainsFunc(corrections, func(c *catalog.CorrectionRecord) bool {
-		return !c.Undone() && (c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries)
-	})
-	if err == nil && refuse && !s.beginsStudy(ctx, &item.Instance) {
-		refuse, err = s.wouldRefile(ctx, item)
-	}
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w: look the study's corrections up: %w", status.ErrResources, err)
-	case refuse:
-		return fmt.Errorf("%w: %w", status.ErrConflict, voucher.ErrStrayFirst)
-	}
-	return nil
-}
-
-// wouldRefile reports whether an instance is new, and the catalog would show it as another person's.
-func (s *Service) wouldRefile(ctx context.Context, item catalog.AddItem) (bool, error) {
-	if _, err := s.cfg.Catalog.Find(ctx, item.Version); !status.IsNotFound(err) {
-		return false, err
-	}
-	item.Holders = append(item.Holders, s.cfg.Ring.Self())
-	trial, err := s.cfg.Catalog.With([]catalog.AddItem{item})
-	if err != nil {
-		return false, err
-	}
-	shown, err := trial.Shown(ctx, item.Version)
-	if status.IsNotFound(err) { // it was deleted
-		err = nil
-	}
-	return shown.Whose.Refiled, errors.Join(err, trial.Close())
 }
 
 // redeem gives in the arrival that v describes. named is the issuer that the object itself names. If no

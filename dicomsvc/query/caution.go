@@ -21,7 +21,7 @@ type Caution struct {
 // Texts returns the warnings for the caller. They name nobody.
 func (c Caution) Texts() (texts []string) {
 	if c.Doubted {
-		texts = append(texts, "The patient of this study is in question: it contradicts the patient of its ID or its order. Ask a curator.")
+		texts = append(texts, "The patient of this study is in question: the study may be another person's. Ask a curator.")
 	}
 	if c.Mixed {
 		texts = append(texts, "Some instances name another patient than their study. Ask a curator.")

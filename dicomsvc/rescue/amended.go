@@ -21,6 +21,8 @@ type amendments struct {
 	strays map[[32]byte]catalog.Amended  // by version; they override the series
 	served map[[32]byte]catalog.Amended  // versions that a decision serves
 	names  map[string][32]byte           // SOP Instance UID -> the version that a decision serves under it
+	// renamed holds the studies, as the objects name them, with a series whose patient was corrected.
+	renamed map[string]bool
 }
 
 // Stray records how an instance leaves that names another patient than its study. Call it between
@@ -39,7 +41,7 @@ func (t *TableWriter) Stray(version [32]byte, a catalog.Amended) error {
 }
 
 func newAmendments() amendments {
-	return amendments{series: map[[2]string]catalog.Amended{}, strays: map[[32]byte]catalog.Amended{}, served: map[[32]byte]catalog.Amended{}, names: map[string][32]byte{}}
+	return amendments{series: map[[2]string]catalog.Amended{}, strays: map[[32]byte]catalog.Amended{}, served: map[[32]byte]catalog.Amended{}, names: map[string][32]byte{}, renamed: map[string]bool{}}
 }
 
 // Flags of an amended series.
@@ -121,6 +123,9 @@ func (m amendments) add(b []byte) error {
 		return fmt.Errorf("%w: a correction that cannot be read", ErrTable)
 	case a.Change != nil:
 		m.series[[2]string{a.StudyInstanceUID, a.SeriesInstanceUID}] = a
+		if c := a.Change; c != nil && (c.NewPatient || len(c.PatientAttributes) > 0) {
+			m.renamed[a.StudyInstanceUID] = true
+		}
 	default:
 		m.served[a.Version], m.names[a.ServedAs] = a, a.Version
 	}
@@ -171,8 +176,12 @@ func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestIns
 		study: study, series: in.SeriesInstanceUID, uid: in.SOPInstanceUID, size: in.Size, digest: in.Digest,
 		copy: func(w io.Writer) error { return from.CopyRange(ctx, w, 0, in.Size) },
 	}
+	if r.cfg.Original {
+		return out, nil
+	}
+	r.screen(ctx, study, in, from)
 	shownIn, uid, change, amended := r.table.amended.of(study, in)
-	if !amended || r.cfg.Original {
+	if !amended {
 		return out, nil
 	}
 	stored := retrieve.Instance{TransferSyntaxUID: in.TransferSyntaxUID, Size: in.Size, PixelOffset: in.PixelOffset, Digest: in.Digest}
@@ -187,6 +196,7 @@ func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestIns
 	}
 	if err != nil {
 		r.cfg.Log.Error("instance rescued without its corrections", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
+		r.suspects.uncorrected[study] = true
 		return out, nil
 	}
 	out.study, out.uid, out.size, out.digest, out.corrected = shownIn, uid, o.Size(), [32]byte(sum.Sum(nil)), true

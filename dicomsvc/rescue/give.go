@@ -14,9 +14,6 @@ import (
 // ErrRefused: whoever is given an instance does not take it, now or later.
 var ErrRefused = errors.New("refused by the receiver")
 
-var errStrayFirst = errors.New("the study's move would rename another patient's instance, because the ring had none of the study's own; " +
-	"repeat the rescue, and if this stays, first undo the move (osteon qc history, osteon study undo)")
-
 // Given is an instance that a rescue gives to Config.Store.
 type Given struct {
 	SOPClassUID, SOPInstanceUID, TransferSyntaxUID string
@@ -58,11 +55,7 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 		switch {
 		case err == nil:
 			r.countGiven(g)
-			delete(r.refused, in.Version)
 			return nil
-		case g.comment == voucher.ErrStrayFirst.Error():
-			r.refused[in.Version] = at.study
-			return errStrayFirst
 		case errors.Is(err, ErrRefused):
 			return err
 		case g.bad != nil:

@@ -154,9 +154,6 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 			if bad == nil {
 				got.reading.failed = map[[32]byte]bool{}
 			}
-			if errors.Is(err, errStrayFirst) { // the report keeps only the start of the text
-				bad, err = err, bad
-			}
 			bad, got.reading.failed[in.Version] = errors.Join(bad, err), true
 			continue
 		}

@@ -3,7 +3,6 @@ package rescue
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -44,6 +43,11 @@ type Report struct {
 
 	// Corrected are those of Instances that leave otherwise than they were received.
 	Corrected int `json:"corrected"`
+	// Uncorrected are the studies with an instance that left as it was received, because its header
+	// could not be corrected.
+	Uncorrected []string `json:"uncorrected,omitempty"`
+	// CheckPatient are the corrected studies with an instance whose patient the table cannot tell.
+	CheckPatient []string `json:"check_patient,omitempty"`
 	// Held are the Study Instance UIDs, the first lostMax, of which nothing may be deleted.
 	Held []string `json:"held,omitempty"`
 
@@ -53,8 +57,6 @@ type Report struct {
 	// KeptApart are the first lostMax studies that the ring therefore kept from a patient with the same ID.
 	IssuerUnknown int      `json:"issuer_unknown,omitempty"`
 	KeptApart     []string `json:"kept_apart,omitempty"`
-	// StraysRefused are the first lostMax moved studies of which the ring has refused another patient's instance.
-	StraysRefused []string `json:"strays_refused,omitempty"`
 
 	// AuditEntries counts the rescued entries of the audit log, and AuditUnread its copies that were
 	// not read in full. The caller of Run rescues the audit log and sets them.
@@ -180,8 +182,6 @@ func (r *run) stillLost() (lost []*listed) {
 
 // reportLost reports the packs that neither successors nor journals have made up for.
 func (r *run) reportLost(ctx context.Context) {
-	refused := slices.Compact(slices.Sorted(maps.Values(r.refused)))
-	r.report.StraysRefused = refused[:min(len(refused), lostMax)]
 	for _, p := range r.stillLost() {
 		if p.lost.Unconfirmed = r.unconfirmed(p); p.lost.Unconfirmed {
 			r.report.UnconfirmedPacks++

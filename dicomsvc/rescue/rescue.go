@@ -76,9 +76,8 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r := &run{
 		cfg: cfg, report: &Report{Lost: []LostPack{}, Unopened: cfg.Unopened}, given: map[[32]byte]bool{},
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
-		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, strays: map[[32]byte]bool{},
+		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, strays: map[[32]byte]bool{}, suspects: newSuspects(),
 		movedOut: map[[32]byte]bool{}, underTombstone: map[[32]byte]bool{},
-		refused: map[[32]byte]string{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
@@ -112,6 +111,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return r.report, err
 	}
 	r.reportLost(ctx)
+	r.suspects.report(r.report)
 	r.report.UnknownShards = max(0, r.files-r.used)
 	text, err := json.MarshalIndent(r.report, "", "  ")
 	if err == nil {
@@ -164,12 +164,12 @@ type run struct {
 	lost       map[place.PackID]*listed // those that their own shards did not give whole
 	opened     map[place.PackID]bool    // those whose instances were read, or are in the plan
 	outside    outside
+	suspects   suspects
 	tableNewer bool // than the catalog
 	// tombstones are those of the table, and underTombstone the versions of Report.UnderDeletedUIDs.
 	tombstones, underTombstone map[[32]byte]bool
 	// strays are the versions that name another patient than their study.
-	strays  map[[32]byte]bool
-	refused map[[32]byte]string // the study of each version that has failed with errStrayFirst
+	strays map[[32]byte]bool
 	// movedOut are the versions that were moved singly to another study.
 	movedOut map[[32]byte]bool
 	// taken holds the versions that packs outside the table have supplied. Two attempts may have

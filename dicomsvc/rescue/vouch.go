@@ -67,7 +67,7 @@ func (r *run) vouch(ctx context.Context, at origin, in *erasure.ManifestInstance
 	from := in.Provenance
 	v := &voucher.Voucher{
 		Digest: out.digest[:], CallingAE: from.CallingAE, Node: from.Node, At: from.At.UTC(),
-		Issuer: cmp.Or(from.Issuer, at.issuerOf(in.Version)), Name: at.name, Stray: r.strays[in.Version],
+		Issuer: cmp.Or(from.Issuer, at.issuerOf(in.Version)), Name: at.name,
 	}
 	if cat := r.cfg.Catalog; cat != nil {
 		l, err := cat.Find(ctx, in.Version)

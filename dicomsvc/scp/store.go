@@ -113,7 +113,7 @@ const affectedClass dicom.Tag = 0x0000_0002
 
 // kinds are the errors whose own words a peer is told; what they wrap may speak of this node's inside.
 var kinds = []error{
-	ingest.ErrFetchEnded, ingest.ErrFetchRuns, voucher.ErrStrayFirst,
+	ingest.ErrFetchEnded, ingest.ErrFetchRuns,
 	status.ErrPoison, status.ErrRejected, status.ErrFull, status.ErrDraining, status.ErrAlone, status.ErrResources, status.ErrUnavailable, status.ErrMismatch,
 	status.ErrNonPatient, status.ErrUnsupported, status.ErrDenied, status.ErrNotFound, status.ErrLimit, status.ErrConflict,
 	status.ErrCorrupt, status.ErrDuplicate, status.ErrFinal, status.ErrMalformed,

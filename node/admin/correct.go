@@ -74,8 +74,8 @@ type Patient struct {
 	Links []identity.Identity `json:"links,omitempty"`
 }
 
-// Question is one of quality control. The kinds "identity" and "order" name a study and no instance.
-// Their Differences have the study in Served, and the person whom it contradicts in Other.
+// Question is one of quality control. The kinds "identity", "order" and "move" name a study and no
+// instance. Their Differences have the study in Served, and the other person in Other.
 type Question struct {
 	ID             string    `json:"id"`
 	Kind           string    `json:"kind"`

@@ -131,7 +131,7 @@ func doubtQuestion(d identity.Doubt) Question {
 }
 
 // imageQuestion matches the IDs that questionID makes.
-var imageQuestion = regexp.MustCompile(`^(digest|place|patient|erased|identity|order)-[0-9a-f]*$`)
+var imageQuestion = regexp.MustCompile(`^(digest|place|patient|erased|identity|order|move)-[0-9a-f]*$`)
 
 // doubtID returns the ID in the path, unless it is that of a question about an image.
 func doubtID(c call) (id string, ok bool) {

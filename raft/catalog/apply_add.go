@@ -274,6 +274,9 @@ func (s *state) addNew(it *AddItem, known *uidVersions) (ItemOutcome, error) {
 			return 0, err
 		}
 	}
+	if err := s.screenMoves(study, series, it); err != nil {
+		return 0, err
+	}
 	if !row.served {
 		return OutcomeFurther, nil
 	}
@@ -335,13 +338,14 @@ func (s *state) openStudy(it *AddItem) (*studyRow, error) {
 	if err != nil || r != nil {
 		return r, err
 	}
-	r = &studyRow{
-		uid: it.StudyInstanceUID, patient: it.PatientKey, names: it.names, first: s.now,
-		patientSet: it.PatientAttributes, studySet: it.StudyAttributes,
+	r, awaited, err := s.newStudy(it.StudyInstanceUID, &original{patient: it.PatientKey, patientSet: it.PatientAttributes, set: it.StudyAttributes, names: it.names})
+	if err == nil {
+		err = s.screen(r)
 	}
-	s.studies[r.uid] = r
-	r.studySet, err = s.tidyNew(r.studySet)
-	return r, firstError(err, s.screen(r))
+	if err == nil && awaited { // the first instance may name the patient to whom the study was moved
+		err = s.identify(r)
+	}
+	return r, err
 }
 
 func (s *state) openSeries(it *AddItem) (*seriesRow, error) {

@@ -388,12 +388,17 @@ func (o *original) encode() []byte {
 
 func decodeOriginal(b []byte) (*original, error) {
 	d := &decoder{b: b}
+	o := d.original()
+	return o, rowError("original", d)
+}
+
+func (d *decoder) original() *original {
 	d.version(rowVersion)
 	o := &original{patient: d.patientKey(), patientSet: d.bytes(maxAttributesBytes), set: d.bytes(maxAttributesBytes), modality: d.string(maxStringBytes)}
 	for n := d.count(maxNames); n > 0; n-- {
 		o.names = append(o.names, d.string(maxIndexBytes))
 	}
-	return o, rowError("original", d)
+	return o
 }
 
 // original returns what target had before it was corrected, nil when it never was.

@@ -12,8 +12,9 @@ import (
 )
 
 func (c Doubt) applyTo(s *state) (Result, error) {
-	study, err := s.study(c.Study)
-	if err != nil {
+	study, err1 := s.study(c.Study)
+	open, err2 := s.rulings().doubt(c.Study, []*CorrectionRecord{{Correction: Correction{ID: c.Move}}})
+	if err := firstError(err1, err2); err != nil || open.Kind == QCMove && !c.Rewound() { // only a person ends that
 		return Result{}, err
 	}
 	if study == nil {
@@ -276,7 +277,7 @@ func (s *state) beginIdentities(c PutSetting) error {
 		if r.Kind == MergePatient {
 			s.mark(append(keyMergedInto(r.To), r.ID[:]...))
 		}
-		err2 = firstError(err2, s.indexCorrection(r))
+		err2 = firstError(err2, s.indexCorrection(r), s.awaitStudies(r))
 	}
 	requests, err5 := rowsOf(s, tableRequest, getter(s.get).requestAt)
 	for _, r := range requests {

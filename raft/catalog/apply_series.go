@@ -113,6 +113,11 @@ func (s *state) checkDestination(r *CorrectionRecord) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if to == nil {
+		if waiting, err := s.movesNaming(r.ToUID); len(waiting) > 0 || err != nil {
+			return refuse(CodeUnknown, "the target study has no images, but earlier moves still apply to it; use another study UID"), err
+		}
+	}
 	if to == nil && r.To.ID == "" {
 		return refuse(CodeUnknown, "the target study does not exist; to create it, name a patient"), nil
 	}
@@ -245,21 +250,21 @@ func (s *state) placeNew(series *seriesRow) error {
 	return s.place(series)
 }
 
+// seriesMove returns the move in force that shows a series in another study, or nil.
+func (c rulings) seriesMove(name seriesName) (*CorrectionRecord, error) {
+	own, err1 := c.of(appendSeriesTarget(nil, name))
+	whole, err2 := c.of(appendStudyTarget(nil, name.study))
+	return moveOf(append(own, whole...)), firstError(err1, err2)
+}
+
 // place shows a series where the corrections in force have it.
 func (s *state) place(series *seriesRow) error {
 	name := seriesName{series.study, series.uid}
-	list, err := s.rulings().of(appendSeriesTarget(nil, name))
+	r, err := s.rulings().seriesMove(name)
 	if err != nil {
 		return s.fault(err)
 	}
-	whole, err := s.rulings().of(appendStudyTarget(nil, name.study))
-	if err != nil {
-		return s.fault(err)
-	}
-	to, r := name.study, moveOf(list)
-	if r == nil {
-		r = moveOf(whole)
-	}
+	to := name.study
 	if r != nil {
 		to = r.ToUID
 	}
@@ -312,11 +317,10 @@ func (s *state) destination(uid string, r *CorrectionRecord) (*studyRow, error) 
 	if r == nil {
 		return nil, s.fault(fmt.Errorf("%w catalog: a series without its study", ErrMalformed))
 	}
-	study = &studyRow{uid: uid, patient: r.To, patientSet: r.PatientAttributes, studySet: r.Attributes, names: r.names, first: r.At}
-	if study.studySet, err = s.tidyNew(study.studySet); err != nil {
+	if study, _, err = s.newStudy(uid, r.destined()); err != nil {
 		return nil, err
 	}
-	s.studies[uid] = study
+	study.first = r.At
 	return study, s.identify(study)
 }
 

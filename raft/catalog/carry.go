@@ -86,6 +86,10 @@ func (s *state) carry(c CarryCorrection) (Result, error) {
 		return Result{}, err
 	} else if able && r.Kind == MergePatient {
 		s.mark(append(keyMergedInto(r.To), r.ID[:]...))
+	} else if able {
+		if err := s.awaitStudies(&r); err != nil {
+			return Result{}, err
+		}
 	}
 	s.ruled = nil
 	s.keepCorrection(&r)
@@ -166,7 +170,7 @@ func (r *Reader) decisions(ctx context.Context) iter.Seq2[Command, error] {
 	return func(yield func(Command, error) bool) {
 		for _, part := range []iter.Seq2[Command, error]{
 			r.settingsAndRegistry(ctx), r.approversToCarry(ctx), r.heldStudies(ctx), r.tombstones(ctx), r.rejectedByPeople(ctx), r.correctionsToCarry(ctx), r.freezeToCarry(ctx),
-			r.workToCarry(ctx), r.doubtsToCarry(ctx),
+			r.foundersToCarry(ctx), r.workToCarry(ctx), r.doubtsToCarry(ctx),
 		} {
 			for c, err := range part {
 				if !yield(c, err) || err != nil {

@@ -41,7 +41,7 @@ func everyCommand(t testing.TB) []Command {
 		PutRequest{toErase(1, ct(1, 1, 1))}, AnswerRequest{ID: [16]byte{1}, Withdraw: true}, ReportNode{Node: nodeID(1), At: at(3), Epochs: vault.Epochs{Oldest: 1, Newest: 2, Using: 1}}, Freeze{Why: "b"},
 		PutKeyEpoch{Number: 2, Check: [32]byte{1}}, Rewrap{Keys: []PackKey{{Pack: begin.Pack, Encode: begin.Encode, Wrapped: wrappedKey(2)}}},
 		envelopeCommands()[0], envelopeCommands()[1], envelopeCommands()[2], envelopeCommands()[3], envelopeCommands()[4],
-		identityCommands(t)[0], identityCommands(t)[1], identityCommands(t)[2], identityCommands(t)[4],
+		identityCommands(t)[0], identityCommands(t)[1], identityCommands(t)[2], identityCommands(t)[4], founderCommand(t),
 	}
 }
 

@@ -106,6 +106,9 @@ func (s *state) keepCorrection(r *CorrectionRecord) {
 		for _, list := range r.lists() {
 			s.mark(r.keyIn(list))
 		}
+		if r.Undone() || r.Why == erasedWhy {
+			err = s.forgetFounders(r)
+		}
 	}
 	if err != nil {
 		s.fault(err)

@@ -43,7 +43,7 @@ type Doubt struct {
 	Study string
 	// Move is the ID of the study's last move, or zero.
 	Move [16]byte
-	// Kind is QCIdentity or QCOrder. Zero accepts the study as its patient's.
+	// Kind is QCIdentity, QCOrder or QCMove. Zero accepts the study as its patient's.
 	Kind QCKind
 	// Of is the patient whom the study's ID named, after merges.
 	Of PatientKey
@@ -93,7 +93,7 @@ func checkPatient(p PatientKey) error {
 }
 
 // OfStudy reports whether a question is about a whole study, and names no instance.
-func (k QCKind) OfStudy() bool { return k == QCIdentity || k == QCOrder }
+func (k QCKind) OfStudy() bool { return k == QCIdentity || k == QCOrder || k == QCMove }
 
 func (c Doubt) key() []byte { return keyTarget(tableDoubt, c.Study, c.Move) }
 
@@ -132,6 +132,8 @@ func decodeIdentityCommand(n commandNumber, d *decoder) (Command, error) {
 		return d.checked(), nil
 	case numberForgetPerson:
 		return decodeForgetPerson(d), nil
+	case numberCarryFounder:
+		return carryFounder{d.string(maxUIDBytes), *d.original()}, nil
 	case numberAsk:
 		var c AskPatient
 		d.fixed(c.Version[:])

@@ -338,13 +338,14 @@ func (s *state) tookFrom(r *CorrectionRecord, patients map[PatientKey]bool) (boo
 	if r.Kind != MoveStudy && r.Kind != MoveSeries {
 		return false, nil
 	}
-	study, err := s.study(cmp.Or(r.stored, r.Study))
-	if study == nil || err != nil {
-		return false, err
-	}
-	was, _, err := s.rulings().received(study, true)
-	if err != nil {
+	uid := cmp.Or(r.stored, r.Study)
+	study, err1 := s.study(uid)
+	was, err2 := s.rulings().founder(uid, study)
+	if err := firstError(err1, err2); err != nil {
 		return false, s.fault(err)
+	}
+	if was == nil {
+		return false, nil
 	}
 	asked, err := s.namedBy(r.Version)
 	return patients[r.To] || !r.Undone() && (patients[was.patient] || patients[asked]), err

@@ -118,7 +118,7 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 		r := kept[i]
 		w.s.keepCorrection(r)
 		listed := w.s.list(r.target(), func(ids [][16]byte) [][16]byte { return append(ids, r.ID) })
-		err = firstError(listed, w.s.indexMerge(r), w.s.follow(r))
+		err = firstError(listed, w.s.indexMerge(r), w.s.awaitStudies(r), w.s.follow(r))
 	}
 	return err
 }

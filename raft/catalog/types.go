@@ -276,11 +276,12 @@ const (
 	QCErased                     // a version that came in under an erased UID; it is in limbo
 	QCIdentity                   // a study whose name and birth date contradict the patient whom its ID names
 	QCOrder                      // a study that names another patient than its order
+	QCMove                       // a study that arrived after a move whose former patient is unknown
 )
 
 // String returns a word for lists.
 func (k QCKind) String() string {
-	return word(int(k), "none", "digest", "place", "patient", "erased", "identity", "order")
+	return word(int(k), "none", "digest", "place", "patient", "erased", "identity", "order", "move")
 }
 
 // QCItem is one thing for a person to decide. There is one at most for each kind and version.

@@ -78,7 +78,8 @@ func (s *state) dropGone() error {
 		if !receives {
 			s.studies[uid] = nil
 			s.delete(append(keyOf(tableOriginal), appendStudyTarget(nil, uid)...))
-			if err := s.dropDoubts(uid); err != nil {
+			moves, err := s.movesNaming(uid)
+			if err := firstError(err, s.awaitStudies(moves...), s.dropDoubts(uid)); err != nil {
 				return err
 			}
 		}

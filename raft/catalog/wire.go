@@ -378,7 +378,7 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeEnvelopeCommand(n, d)
 	case numberAdoptPack:
 		return decodeAdoptPack(d)
-	case numberDoubt, numberAsk, numberChecked, numberForgetPerson:
+	case numberDoubt, numberAsk, numberChecked, numberForgetPerson, numberCarryFounder:
 		return decodeIdentityCommand(n, d)
 	case numberPutWork, numberAddPerformed, numberForgetPerformed:
 		return decodeWorkCommand(n, d)

@@ -40,10 +40,6 @@ const (
 // ErrInvalid means that a voucher is damaged, or was not made with the key.
 var ErrInvalid = errors.New("the voucher is not from a backup of this ring")
 
-// ErrStrayFirst refuses a stray instance of a moved study whose own instances the ring lacks. Its
-// text is the Error Comment.
-var ErrStrayFirst = errors.New("another patient's instance cannot begin a moved study")
-
 // A Voucher is what a ring learned when an instance arrived.
 type Voucher struct {
 	// Digest is the SHA-256 of the data set that follows.
@@ -57,8 +53,6 @@ type Voucher struct {
 	Site          place.SiteID `json:"site,omitempty"`
 	// Name is the NameSum of the study's patient.
 	Name uint32 `json:"name,omitempty"`
-	// Stray is set if the instance names another patient than its study.
-	Stray bool `json:"stray,omitempty"`
 }
 
 // NameSum returns a checksum of a decoded name, or 0 if the name is ASCII. No ring records in which

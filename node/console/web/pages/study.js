@@ -47,7 +47,7 @@ export default function studyPage({ params: { uid }, signal }) {
     return [
       header(uid, study, series, reload, showing),
       is.doubted && cautionBanner("The patient of this study is in question",
-        "It contradicts the patient of its ID or its order, so it may be another person's."),
+        "The study may be another person's. Quality control says why."),
       series.some((one) => one.stray) && cautionBanner("Some images name another patient", "Their series are marked."),
       is.incomplete && banner("warn", "This study is incomplete",
         h("p", null, "The old archive did not send all of its images. Reload the page to try again.")),

@@ -59,6 +59,14 @@ const kinds = {
     columns: ["This study", "The order"],
     answers: [keepStudy, ["serve", "The order is right", "The study moves to the patient of the order."]],
   },
+  move: {
+    title: "A move needs confirming",
+    lead: "An earlier move has put images under this patient. Check that they belong there. "
+      + "If they do not, undo the move under Corrections. "
+      + "Staff see the study with a warning. Patients and links do not get it.",
+    columns: ["This patient", "Received as"],
+    answers: [["keep", "The patient is right", "The study's images all belong to this patient."]],
+  },
   digest: {
     title: "Two versions of one image",
     lead: "A device sent an image again, with different content. Which version is right?",
@@ -200,7 +208,7 @@ function differences(question, { columns: [served, other] }) {
   ]));
   const identifying = all.filter(({ Keyword }) => identifyingKeywords.test(Keyword));
   const rest = all.filter((d) => !identifying.includes(d));
-  if (identifying.length === 0 || !["patient", "erased", "identity", "order"].includes(question.kind)) {
+  if (identifying.length === 0 || !["patient", "erased", "identity", "order", "move"].includes(question.kind)) {
     return [sideBySide([...identifying, ...rest], "Differences"),
       note("Pixels and sequences are compared by their size only.")];
   }

@@ -1,0 +1,56 @@
+package rescue
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+)
+
+func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
+	t.Parallel()
+	encode := func(id, name, born string) []byte {
+		data, err := dicom.ItemWith(dicom.PatientID, id, dicom.PatientName, name, dicom.PatientBirthDate, born).Encode(nil, syntax)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+	anna, boris := encode("A", "ALPHA^ANNA", "19500505"), encode("B", "BETA^BORIS", "19600606")
+	moved := &catalog.Amendment{NewPatient: true, PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
+	corrected := &catalog.Amendment{PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
+	for name, test := range map[string]struct {
+		change                               *catalog.Amendment
+		objects                              [][]byte
+		newTable, late, suspect, uncorrected bool
+	}{
+		"the same person under another ID": {change: moved, objects: [][]byte{encode("A2", "ALPHA^ANNA", "19500505")}},
+		"a corrected name":                 {change: corrected, objects: [][]byte{encode("A", "OMEGA^ANN", "19500505")}},
+		"another person is renamed":        {change: moved, objects: [][]byte{boris}, suspect: true},
+		"another ID":                       {change: corrected, objects: [][]byte{boris}, suspect: true},
+		"two people under one ID":          {change: corrected, objects: [][]byte{anna, encode("A", "BETA^BORIS", "19600606")}, suspect: true},
+		"the table knows the instance":     {change: moved, objects: [][]byte{boris}, newTable: true},
+		"the instance came later":          {change: moved, objects: [][]byte{boris}, newTable: true, late: true, suspect: true},
+		"a broken header":                  {change: moved, objects: [][]byte{boris[:11]}, newTable: true, uncorrected: true},
+	} {
+		b := newBones(t)
+		b.head.Strays = test.newTable
+		var versions []version
+		for i, data := range test.objects {
+			v := version{uid: fmt.Sprint("1.2.1.", i), data: data, id: [32]byte{1, byte(i)}, arrived: b.head.Made.Add(-time.Hour)}
+			if test.late {
+				v.arrived = b.head.Made.Add(time.Hour)
+			}
+			versions = append(versions, v)
+		}
+		b.seal("1.2", versions...)
+		b.amended = []catalog.Amended{{StudyInstanceUID: "1.2", SeriesInstanceUID: "1.2.1", ShownIn: "1.2", Change: test.change}}
+		r := b.rescue(b.dirs...)
+		if r.Instances != len(versions) || slices.Contains(r.CheckPatient, "1.2") != test.suspect || slices.Contains(r.Uncorrected, "1.2") != test.uncorrected {
+			t.Errorf("%s: got %d instances, to check %v, uncorrected %v", name, r.Instances, r.CheckPatient, r.Uncorrected)
+		}
+	}
+}
