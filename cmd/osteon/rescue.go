@@ -345,7 +345,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{r.Unread, "instances are in journals but were not rescued"},
 		{r.Corrected, "instances have their corrections applied"},
 		{len(r.Uncorrected), "studies have an instance that could not be corrected, and may name the wrong patient; report.json lists them under uncorrected"},
-		{len(r.CheckPatient), "corrected studies may name the wrong patient; check the studies under check_patient in report.json before you use them"},
+		{len(r.CheckPatient), "studies may name the wrong patient; check the studies under check_patient in report.json before you use them"},
 		{r.WithoutArrival, "instances were sent without the issuer, character set, site, sender and time of their arrival, because the receiver was not restored from this backup; it may join patients with equal IDs"},
 		{r.IssuerUnknown, "instances have no issuer in this backup of an earlier release; those that name none got the issuer that their sender has now"},
 		{len(r.KeptApart), "studies got an issuer UNKNOWN-..., because another patient has their ID; report.json lists them, and osteon patient merge corrects them"},
@@ -371,7 +371,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		fmt.Fprintf(w, "not read    the journal in %s, which may hold unsealed instances: %s\n", term.Escape(j.Dir), term.Escape(j.Why))
 	}
 	if r.Unsealed > r.UnsealedRescued || r.UnknownShards+r.Untraced+r.UnderDeletedUIDs+len(r.Unopened) > 0 {
-		fmt.Fprintln(w, "keep        the old disks, because they may hold more images; rescue again with --identity and the newest folder backup/")
+		fmt.Fprintln(w, "keep        the old disks, because they may hold more images; the manual's page on rescue says how to check that")
 	}
 	for _, l := range r.Lost {
 		label, pack := "lost", l.Pack.String()

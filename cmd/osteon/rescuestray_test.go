@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -47,6 +48,11 @@ func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
 		if got := next.shown(uid).Whose.Patient.ID; got != want {
 			t.Errorf("%s belongs to %s, want %s", uid, got, want)
 		}
+	}
+	alone := next.shown("2.25.2.2").Instance.Version
+	got := osteon(t, "qc", "show", fmt.Sprintf("patient-%x", alone[:8]), "--dir", next.at.Dir)
+	if !regexp.MustCompile(`PatientName +GAMMA\^CARL +BETA\^BORIS`).MatchString(got.out) {
+		t.Errorf("the question does not name both patients: %+v", got)
 	}
 }
 

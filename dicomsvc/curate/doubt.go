@@ -133,7 +133,7 @@ type person struct {
 }
 
 // moveDifferences compares the patient whom the answer keep confirms with the people whom it renames.
-// It adds the patient of the order or the registry whom the study contradicts.
+// The answer also ends the other doubts about the study, so it adds the people of those.
 func (s *Service) moveDifferences(ctx context.Context, v identity.Verdict) ([]Difference, error) {
 	claim := v.Claim
 	others, err := s.receivedAs(ctx, claim.Doubt.Study)
@@ -141,15 +141,19 @@ func (s *Service) moveDifferences(ctx context.Context, v identity.Verdict) ([]Di
 		return nil, err
 	}
 	kept := person{claim.Patient, claim.Filed}
-	if accepted, err := s.acceptedPatient(ctx, claim.Patient); err == nil {
-		kept.Traits = catalog.TraitsOf(accepted)
-	} else if !status.IsNotFound(err) {
-		return nil, err
+	if s.cfg.Identities != nil {
+		if accepted, err := s.cfg.Identities.Traits(ctx, claim.Patient); err != nil {
+			return nil, err
+		} else if accepted.Known() {
+			kept.Traits = accepted
+		}
 	}
-	if claim.Own.Contradicts(kept.Traits) {
-		others = append(others, person{claim.Named, claim.Own})
+	if own := (person{claim.Named, claim.Filed}); own.Contradicts(kept.Traits) {
+		own.Name += " (the study)"
+		others = append(others, own)
 	}
-	if against := (person{v.Patient, v.Traits}); against.Known() && against != kept {
+	if against := (person{v.Patient, v.Traits}); against.Known() && against.PatientKey != kept.PatientKey {
+		against.Name += " (the order)"
 		others = append(others, against)
 	}
 	row := func(keyword string, value func(person) string) Difference {
@@ -185,16 +189,13 @@ func (s *Service) receivedAs(ctx context.Context, study string) (people []person
 			continue
 		}
 		last = in.Instance
-		header, err := s.cfg.Source.StoredHeader(ctx, retrieve.NewInstance(in.Located))
-		if err != nil {
-			return nil, err
+		p := person{named, catalog.Traits{Name: "(the image cannot be read)"}}
+		if header, err := s.cfg.Source.StoredHeader(ctx, retrieve.NewInstance(in.Located)); err == nil {
+			p.Name, p.BirthDate, p.Sex = header.String(dicom.PatientName), header.String(dicom.PatientBirthDate), header.String(dicom.PatientSex)
 		}
-		p := person{named, catalog.Traits{
-			Name: header.String(dicom.PatientName), BirthDate: header.String(dicom.PatientBirthDate), Sex: header.String(dicom.PatientSex),
-		}}
 		if !slices.Contains(people, p) {
 			people = append(people, p)
 		}
 	}
-	return people, nil
+	return people, ctx.Err()
 }

@@ -186,6 +186,19 @@ func (s *Service) Differences(ctx context.Context, p catalog.Principal, item cat
 			return nil, err
 		}
 	}
+	if item.Kind == catalog.QCPatient && served == (catalog.VersionID{}) { // only the study still names its patient
+		shown, err1 := s.catalog.Shown(ctx, item.Version)
+		study, err2 := s.catalog.Study(ctx, shown.StudyInstanceUID)
+		err := cmp.Or(err1, err2)
+		if err == nil {
+			headers[0], err = dicom.Decode(study.PatientAttributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+		}
+		if err == nil {
+			headers[0].SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192")
+		} else if !status.IsNotFound(err) {
+			return nil, err
+		}
+	}
 	return differences(headers[0], headers[1]), nil
 }
 

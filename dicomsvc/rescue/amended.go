@@ -123,7 +123,7 @@ func (m amendments) add(b []byte) error {
 		return fmt.Errorf("%w: a correction that cannot be read", ErrTable)
 	case a.Change != nil:
 		m.series[[2]string{a.StudyInstanceUID, a.SeriesInstanceUID}] = a
-		if c := a.Change; c != nil && (c.NewPatient || len(c.PatientAttributes) > 0) {
+		if c := a.Change; c.NewPatient || len(c.PatientAttributes) > 0 {
 			m.renamed[a.StudyInstanceUID] = true
 		}
 	default:

@@ -46,7 +46,7 @@ type Report struct {
 	// Uncorrected are the studies with an instance that left as it was received, because its header
 	// could not be corrected.
 	Uncorrected []string `json:"uncorrected,omitempty"`
-	// CheckPatient are the corrected studies with an instance whose patient the table cannot tell.
+	// CheckPatient are the studies with an instance whose patient the table cannot tell.
 	CheckPatient []string `json:"check_patient,omitempty"`
 	// Held are the Study Instance UIDs, the first lostMax, of which nothing may be deleted.
 	Held []string `json:"held,omitempty"`

@@ -131,6 +131,9 @@ func (r *run) decided(entry []byte) error {
 		return nil
 	}
 	for _, c := range batch.Commands {
+		if !r.cfg.Original {
+			r.suspects.decided(c)
+		}
 		switch c := c.(type) {
 		case catalog.Hold:
 			if len(r.report.Held) < lostMax {

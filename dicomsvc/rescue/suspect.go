@@ -11,17 +11,33 @@ import (
 	"osteon/raft/catalog"
 )
 
-// This file finds the corrected studies whose files may name the wrong patient. A table cannot tell
+// This file finds the studies whose files may name the wrong patient. A table cannot tell
 // whose a later instance is, and a table from before edition 6 lists no stray instances.
 
 // suspects holds what a rescue has seen of corrected studies. The keys are Study Instance UIDs.
 type suspects struct {
-	first              map[string]catalog.Traits // of the first instance that was read
+	first              map[[2]string]catalog.Traits // the first known person, by the study as received and as shown
+	lastMove           map[string][16]byte
 	check, uncorrected map[string]bool
 }
 
 func newSuspects() suspects {
-	return suspects{map[string]catalog.Traits{}, map[string]bool{}, map[string]bool{}}
+	return suspects{map[[2]string]catalog.Traits{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}}
+}
+
+// decided notes the studies about whose patient the ring had an open question. A table has the moves
+// before the doubts.
+func (s suspects) decided(c catalog.Command) {
+	switch c := c.(type) {
+	case catalog.CarryCorrection:
+		if c.Record.Kind == catalog.MoveStudy {
+			s.lastMove[c.Record.Study] = c.Record.ID
+		}
+	case catalog.Doubt:
+		if c.Kind != 0 && c.Move == s.lastMove[c.Study] {
+			s.check[c.Study] = true
+		}
+	}
 }
 
 func (s suspects) report(r *Report) {
@@ -31,16 +47,17 @@ func (s suspects) report(r *Report) {
 // screen notes the study of an instance that may leave under the wrong patient.
 func (r *run) screen(ctx context.Context, study string, in *erasure.ManifestInstance, from erasure.Object) {
 	shownIn, _, change, amended := r.table.amended.of(study, in)
-	if in.Provenance.At.After(r.table.Head.Made) && r.table.amended.renamed[study] {
+	if r.table.amended.renamed[study] && r.cameLater(ctx, in) {
 		r.suspects.check[shownIn] = true
 	}
 	if !amended || change.PatientKey.ID == "" || r.table.Head.Strays || r.suspects.check[shownIn] {
 		return
 	}
 	id, named, err := receivedPatient(ctx, in, from)
-	first, seen := r.suspects.first[study]
-	if !seen {
-		r.suspects.first[study] = named
+	key := [2]string{study, shownIn}
+	first := r.suspects.first[key]
+	if !first.Known() {
+		r.suspects.first[key] = named
 	}
 	fits := id == change.PatientKey.ID
 	if shown := catalog.TraitsOf(change.PatientAttributes); change.NewPatient {
@@ -49,6 +66,17 @@ func (r *run) screen(ctx context.Context, study string, in *erasure.ManifestInst
 	if err != nil || !fits || named.Contradicts(first) {
 		r.suspects.check[shownIn] = true
 	}
+}
+
+// cameLater reports whether the table was written without an instance. A table from a node's
+// catalog has the time of the rescue, so only that catalog can tell.
+func (r *run) cameLater(ctx context.Context, in *erasure.ManifestInstance) bool {
+	if r.cfg.Catalog != nil && !r.tableNewer {
+		if _, err := r.cfg.Catalog.Find(ctx, in.Version); err != nil {
+			return true
+		}
+	}
+	return in.Provenance.At.After(r.table.Head.Made)
 }
 
 // receivedPatient reads the patient whom an instance named on arrival.

@@ -54,3 +54,19 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestTheReportNamesStudiesWhoseMoveIsUnconfirmed(t *testing.T) {
+	t.Parallel()
+	b := newBones(t)
+	b.seal("1.2", newVersion("1.2.1.1", 1, 10))
+	move := func(id byte, study string) catalog.Command {
+		return catalog.CarryCorrection{Record: catalog.CorrectionRecord{Correction: catalog.Correction{ID: [16]byte{id}, Kind: catalog.MoveStudy, Study: study}}}
+	}
+	b.decisions = []catalog.Command{
+		move(1, "1.2"), move(2, "1.3"), move(3, "1.3"), // the last one is an answer
+		catalog.Doubt{Study: "1.2", Move: [16]byte{1}, Kind: catalog.QCMove}, catalog.Doubt{Study: "1.3", Move: [16]byte{2}, Kind: catalog.QCMove},
+	}
+	if got := b.rescue(b.dirs...).CheckPatient; !slices.Equal(got, []string{"1.2"}) {
+		t.Errorf("got %v", got)
+	}
+}

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite golden files")
 func FuzzRead(f *testing.F) {
 	const golden = "testdata/voucher-1.golden"
 	key := [32]byte{1}
-	want := &Voucher{[]byte{2}, "CT", place.NodeID{3}, time.Unix(4, 0).UTC(), "NORTH", true, "a", NameSum("Тестов"), false}
+	want := &Voucher{[]byte{2}, "CT", place.NodeID{3}, time.Unix(4, 0).UTC(), "NORTH", true, "a", NameSum("Тестов")}
 	signed, err := want.Encode(key, 7)
 	if *update {
 		err = errors.Join(err, os.WriteFile(golden, signed, 0o644))
