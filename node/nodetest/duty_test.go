@@ -201,6 +201,9 @@ func TestWitnessKeepsTheQuorum(t *testing.T) {
 				n.Start()
 			}
 			s.ring.AwaitReady()
+			// Gossip may still declare a node dead that has just returned. Until the node has refuted
+			// that, its site has no partner for a store.
+			time.Sleep(10 * time.Second)
 		}
 		for p, err := range s.node("a1").Node().Catalog().AllPacks(t.Context()) {
 			if err != nil {
