@@ -162,6 +162,7 @@ export function attributeName(keyword) {
  * @returns {string} the value as people write it
  */
 export function attributeValue(keyword, value) {
+  if (value.includes("\\")) return value.split("\\").map((one) => attributeValue(keyword, one)).join("\\");
   if (keyword.endsWith("Date")) return dicomDate(value);
   if (/(Patient|Physician|Operators)Name$/.test(keyword)) return personName(value);
   return keyword === "PatientSex" ? sexOf(value) : value;
