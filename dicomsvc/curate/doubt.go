@@ -89,14 +89,12 @@ func (s *Service) acceptedPatient(ctx context.Context, key catalog.PatientKey) (
 // contradictions compares a doubted study with the person whom it contradicts.
 func (s *Service) contradictions(ctx context.Context, p catalog.Principal, study string) ([]Difference, error) {
 	v, err := s.verdict(ctx, study)
-	if reach := s.cfg.Finder.Reach(p, access.Curate); err == nil && !reach.All() && v.Patient != v.Claim.Named {
-		var within int
-		if within, _, err = s.countStudies(ctx, reach, v.Patient); within == 0 {
-			v.Patient, v.Traits = catalog.PatientKey{}, catalog.Traits{Name: "(beyond your limits)"}
-		}
+	if err != nil {
+		return nil, err
 	}
-	if v.Kind == catalog.QCMove && err == nil {
-		return s.moveDifferences(ctx, v)
+	against, err := s.withinLimits(ctx, p, v.Claim, person{v.Patient, v.Traits})
+	if v.Patient, v.Traits = against.PatientKey, against.Traits; v.Kind == catalog.QCMove && err == nil {
+		return s.moveDifferences(ctx, p, v.Claim, against)
 	}
 	own := v.Claim
 	return []Difference{
@@ -132,10 +130,22 @@ type person struct {
 	catalog.Traits
 }
 
+// withinLimits hides who, unless the study names that patient or p may curate a study of theirs.
+func (s *Service) withinLimits(ctx context.Context, p catalog.Principal, study catalog.Claim, who person) (person, error) {
+	reach := s.cfg.Finder.Reach(p, access.Curate)
+	if reach.All() || who.PatientKey == study.Named {
+		return who, nil
+	}
+	within, _, err := s.countStudies(ctx, reach, who.PatientKey)
+	if within == 0 {
+		who = person{Traits: catalog.Traits{Name: "(beyond your limits)"}}
+	}
+	return who, err
+}
+
 // moveDifferences compares the patient whom the answer keep confirms with the people whom it renames.
 // The answer also ends the other doubts about the study, so it adds the people of those.
-func (s *Service) moveDifferences(ctx context.Context, v identity.Verdict) ([]Difference, error) {
-	claim := v.Claim
+func (s *Service) moveDifferences(ctx context.Context, p catalog.Principal, claim catalog.Claim, against person) ([]Difference, error) {
 	others, err := s.receivedAs(ctx, claim.Doubt.Study)
 	if err != nil {
 		return nil, err
@@ -148,12 +158,15 @@ func (s *Service) moveDifferences(ctx context.Context, v identity.Verdict) ([]Di
 			kept.Traits = accepted
 		}
 	}
-	if own := (person{claim.Named, claim.Filed}); own.Contradicts(kept.Traits) {
-		own.Name += " (the study)"
+	if own := (person{claim.Named, claim.Own}); own.Contradicts(kept.Traits) {
+		own.Name += " (in the study)"
 		others = append(others, own)
 	}
-	if against := (person{v.Patient, v.Traits}); against.Known() && against.PatientKey != kept.PatientKey {
-		against.Name += " (the order)"
+	if kept, err = s.withinLimits(ctx, p, claim, kept); err != nil {
+		return nil, err
+	}
+	if against.Known() && (against.PatientKey != kept.PatientKey || !against.Alike(kept.Traits)) {
+		against.Name += " (in other records)"
 		others = append(others, against)
 	}
 	row := func(keyword string, value func(person) string) Difference {
