@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
@@ -76,11 +77,18 @@ func (rep *Reporter) Study(ctx context.Context, uid string) (StudyReport, error)
 	}
 	r.Instances, r.Series, r.Bytes = study.Instances, study.Series, study.Bytes
 	packs, data, err := rep.packReports(ctx, study.Packs)
-	if err != nil {
-		return r, err
+	if err == nil {
+		r.Packs = packs
+		r.Wanted, err = rep.wantedBeyond(ctx, uid, study.Packs)
 	}
-	r.Packs = packs
-	if r.Wanted, err = rep.wantedBeyond(ctx, uid, study.Packs); err != nil {
+	if errors.Is(err, catalog.ErrNotFound) { // a pack may have been replaced or deleted meanwhile
+		if now, gone := rep.cfg.Backlog.Study(ctx, backlog.AboutStudy(uid)); gone != nil {
+			return r, gone
+		} else if !slices.Equal(now.Packs, study.Packs) {
+			return rep.Study(ctx, uid)
+		}
+	}
+	if err != nil {
 		return r, err
 	}
 	for _, p := range packs {
