@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
@@ -45,7 +44,7 @@ func (q *request) traitsOf(p *patient) (catalog.Traits, error) {
 
 func (q *request) readTraits(p *patient) (catalog.Traits, error) {
 	d := p.attributes
-	shown := catalog.Traits{Name: d.String(dicom.PatientName), BirthDate: d.String(dicom.PatientBirthDate), Sex: d.String(dicom.PatientSex)}
+	shown := catalog.TraitsIn(d)
 	known, err := q.cfg.Archive.Identities().Traits(q.ctx, p.key)
 	if known == shown || err != nil { // a doubt would change nothing, so no study is judged
 		return shown, err

@@ -180,7 +180,7 @@ func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdic
 		}
 		named := catalog.PatientKey{ID: entry.String(dicom.PatientID), Issuer: entry.String(dicom.IssuerOfPatientID)}
 		named.Issuer = cmp.Or(named.Issuer, c.Named.Issuer)
-		ordered := catalog.Traits{Name: entry.String(dicom.PatientName), BirthDate: entry.String(dicom.PatientBirthDate), Sex: entry.String(dicom.PatientSex)}
+		ordered := catalog.TraitsIn(entry)
 		ids, err := s.Linked(ctx, named)
 		sameID := named.ID == "" || catalog.SameID(named, c.Named) || slices.Contains(ids, c.Patient)
 		if err != nil || !ordered.Known() || sameID && !(ordered.Contradicts(c.Own) && ordered.Contradicts(c.Filed)) {

@@ -48,7 +48,7 @@ func contradictsRegistry(ctx context.Context, r *catalog.Reader, record ledger.S
 		return false, err
 	}
 	shown, err := search.Match(study)
-	return shown != nil && traitsIn(shown.Attributes).Contradicts(stated), err
+	return shown != nil && catalog.TraitsIn(shown.Attributes).Contradicts(stated), err
 }
 
 // contradictsListed compares a study with the other uncopied ones under its ID. Until the patient has a
@@ -72,8 +72,4 @@ func registered(ctx context.Context, r *catalog.Reader, key catalog.PatientKey) 
 	stated, err := adt.Current(ctx, r, key)
 	v := stated.Values
 	return catalog.Traits{Name: v[dicom.PatientName], BirthDate: v[dicom.PatientBirthDate], Sex: v[dicom.PatientSex]}, err
-}
-
-func traitsIn(d *dicom.Dataset) catalog.Traits {
-	return catalog.Traits{Name: d.String(dicom.PatientName), BirthDate: d.String(dicom.PatientBirthDate), Sex: d.String(dicom.PatientSex)}
 }

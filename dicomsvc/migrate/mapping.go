@@ -97,7 +97,7 @@ func (l *patientLookup) ask(ctx context.Context, key catalog.PatientKey) (traits
 	}
 	_, err := l.source.Studies(ctx, keys, func(d *dicom.Dataset) error {
 		if d.String(dicom.PatientID) == key.ID && cmp.Or(d.String(dicom.IssuerOfPatientID), l.issuer) == key.Issuer {
-			traits = append(traits, traitsIn(d))
+			traits = append(traits, catalog.TraitsIn(d))
 		}
 		return nil
 	})

@@ -179,8 +179,8 @@ func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestIns
 	if r.cfg.Original {
 		return out, nil
 	}
-	r.screen(ctx, study, in, from)
 	shownIn, uid, change, amended := r.table.amended.of(study, in)
+	r.screen(ctx, study, shownIn, change, in, from)
 	if !amended {
 		return out, nil
 	}

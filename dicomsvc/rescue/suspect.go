@@ -44,13 +44,13 @@ func (s suspects) report(r *Report) {
 	r.CheckPatient, r.Uncorrected = slices.Sorted(maps.Keys(s.check)), slices.Sorted(maps.Keys(s.uncorrected))
 }
 
-// screen notes the study of an instance that may leave under the wrong patient.
-func (r *run) screen(ctx context.Context, study string, in *erasure.ManifestInstance, from erasure.Object) {
-	shownIn, _, change, amended := r.table.amended.of(study, in)
+// screen notes the study of an instance that may leave under the wrong patient. change is nil if
+// the instance leaves as it was received.
+func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog.Amendment, in *erasure.ManifestInstance, from erasure.Object) {
 	if r.table.amended.renamed[study] && r.cameLater(ctx, in) {
 		r.suspects.check[shownIn] = true
 	}
-	if !amended || change.PatientKey.ID == "" || r.table.Head.Strays || r.suspects.check[shownIn] {
+	if change == nil || change.PatientKey.ID == "" || r.table.Head.Strays || r.suspects.check[shownIn] {
 		return
 	}
 	id, named, err := receivedPatient(ctx, in, from)
@@ -91,7 +91,5 @@ func receivedPatient(ctx context.Context, in *erasure.ManifestInstance, from era
 	if <-copied; err != nil {
 		return "", catalog.Traits{}, err
 	}
-	return header.String(dicom.PatientID), catalog.Traits{
-		Name: header.String(dicom.PatientName), BirthDate: header.String(dicom.PatientBirthDate), Sex: header.String(dicom.PatientSex),
-	}, nil
+	return header.String(dicom.PatientID), catalog.TraitsIn(header), nil
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
 	"osteon/erasure/plant"
 	"osteon/raft/catalog"
@@ -66,6 +65,6 @@ func (s *Service) holderOf(ctx context.Context, m *catalog.Match) (catalog.Holde
 	}
 	at, err := s.cfg.Catalog.Time(ctx)
 	d := m.Attributes
-	traits := catalog.Traits{Name: d.String(dicom.PatientName), BirthDate: d.String(dicom.PatientBirthDate), Sex: d.String(dicom.PatientSex)}
+	traits := catalog.TraitsIn(d)
 	return catalog.Holder{Patient: m.PatientKey, Traits: traits, At: at}, err
 }

@@ -13,7 +13,7 @@ import (
 
 func (c Doubt) applyTo(s *state) (Result, error) {
 	study, err1 := s.study(c.Study)
-	open, err2 := s.rulings().doubt(c.Study, []*CorrectionRecord{{Correction: Correction{ID: c.Move}}})
+	open, err2 := s.rulings().doubtAfter(c.Study, c.Move)
 	if err := firstError(err1, err2); err != nil || open.Kind == QCMove && !c.Rewound() { // only a person ends that
 		return Result{}, err
 	}

@@ -164,10 +164,18 @@ func (c rulings) moves(study string) ([]*CorrectionRecord, error) {
 
 // doubt returns the row that counts for a study with these moves. Its At is zero if there is none.
 func (c rulings) doubt(study string, moves []*CorrectionRecord) (Doubt, error) {
-	none := Doubt{Study: study}
-	if len(moves) > 0 {
-		none.Move = moves[len(moves)-1].ID
+	if len(moves) == 0 {
+		return c.doubtAfter(study, noMove)
 	}
+	return c.doubtAfter(study, moves[len(moves)-1].ID)
+}
+
+// noMove is the Move of a doubt about a study that was never moved.
+var noMove [16]byte
+
+// doubtAfter is doubt for a study whose last move has this ID.
+func (c rulings) doubtAfter(study string, move [16]byte) (Doubt, error) {
+	none := Doubt{Study: study, Move: move}
 	row, err := c.get(none.key())
 	if row == nil || err != nil {
 		return none, err
@@ -177,12 +185,18 @@ func (c rulings) doubt(study string, moves []*CorrectionRecord) (Doubt, error) {
 
 // doubted reports whether a doubt about a study is open.
 func (c rulings) doubted(study string) (bool, error) {
+	kind, err := c.openDoubt(study)
+	return kind != 0, err
+}
+
+// openDoubt returns the kind of the open doubt about a study, or zero.
+func (c rulings) openDoubt(study string) (QCKind, error) {
 	if any, err := c.get(keyMeta(metaDoubts)); any == nil || err != nil {
-		return false, err
+		return 0, err
 	}
 	moves, err1 := c.moves(study)
 	d, err2 := c.doubt(study, moves)
-	return d.Kind != 0, firstError(err1, err2)
+	return d.Kind, firstError(err1, err2)
 }
 
 // Doubts yields the open doubts about the served studies whose UIDs follow a UID.

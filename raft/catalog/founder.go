@@ -251,7 +251,8 @@ func (s *state) screenMoves(study *studyRow, series *seriesRow, it *AddItem) err
 	}
 	if away != nil && isUnconfirmed(away) && isOther(home) && (unnamed || w.Refiled) {
 		own, failed := s.rulings().moves(home.uid)
-		asked, err = append(asked, away), firstError(err, failed, s.questionMoves(home.uid, append(own, &CorrectionRecord{})))
+		asked = append(asked, away)
+		err = firstError(err, failed, s.questionMoves(home.uid, own), s.questionMove(home.uid, noMove))
 	}
 	for _, r := range asked {
 		ids = slices.DeleteFunc(ids, func(id [16]byte) bool { return id == r.ID })
@@ -260,13 +261,17 @@ func (s *state) screenMoves(study *studyRow, series *seriesRow, it *AddItem) err
 	return err
 }
 
-// questionMoves doubts a study for as long as one of these moves is its last. An empty record stands
-// for no move.
+// questionMoves doubts a study for as long as one of these moves is its last.
 func (s *state) questionMoves(study string, moves []*CorrectionRecord) error {
 	for _, r := range moves {
-		if _, err := (Doubt{Study: study, Move: r.ID, Kind: QCMove}).applyTo(s); err != nil {
+		if err := s.questionMove(study, r.ID); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *state) questionMove(study string, move [16]byte) error {
+	_, err := Doubt{Study: study, Move: move, Kind: QCMove}.applyTo(s)
+	return err
 }

@@ -13,6 +13,11 @@ import (
 // Traits describe a person, in DICOM's notation. Any of them may be empty.
 type Traits struct{ Name, BirthDate, Sex string }
 
+// TraitsIn returns the traits in a data set.
+func TraitsIn(d *dicom.Dataset) Traits {
+	return Traits{d.String(dicom.PatientName), d.String(dicom.PatientBirthDate), d.String(dicom.PatientSex)}
+}
+
 // TraitsOf returns the traits in a patient's attribute set, as the catalog keeps it.
 func TraitsOf(set []byte) Traits {
 	return Traits{textOf(set, dicom.PatientName), textOf(set, dicom.PatientBirthDate), textOf(set, dicom.PatientSex)}

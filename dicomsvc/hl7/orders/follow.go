@@ -54,12 +54,12 @@ func (s *step) currentEntry(ctx context.Context, cfg Config, vouched bool) (_ *d
 	if survivor != s.patient() && cfg.Catalog.Reached(catalog.EditionRecords) {
 		return s.retiredEntry(ctx, cfg, vouched)
 	}
-	ordered := traitsOf(entry)
+	ordered := catalog.TraitsIn(entry)
 	if err := adt.Follow(ctx, r, entry, time.Time{}); err != nil {
 		return nil, false, err
 	}
 	setDefault(entry, dicom.PatientName, unknownName)
-	if vouched || survivor != s.patient() || !ordered.Contradicts(traitsOf(entry)) {
+	if vouched || survivor != s.patient() || !ordered.Contradicts(catalog.TraitsIn(entry)) {
 		return entry, false, nil
 	}
 	return s.ifConfirmed(ctx, r, entry)
@@ -71,7 +71,7 @@ func (s *step) retiredEntry(ctx context.Context, cfg Config, vouched bool) (_ *d
 	entry, shown := s.entry(), s.entry()
 	present := dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientID, s.PatientID, dicom.IssuerOfPatientID, s.PatientIssuer)
 	err := errors.Join(cfg.Workflow.FollowPatient(ctx, shown), cfg.Workflow.FollowPatient(ctx, present))
-	if err != nil || !traitsOf(shown).Contradicts(traitsOf(present)) {
+	if err != nil || !catalog.TraitsIn(shown).Contradicts(catalog.TraitsIn(present)) {
 		return entry, false, err
 	}
 	for _, tag := range []dicom.Tag{dicom.PatientName, dicom.PatientBirthDate, dicom.PatientSex} {
@@ -87,14 +87,10 @@ func (s *step) retiredEntry(ctx context.Context, cfg Config, vouched bool) (_ *d
 // The stored entry has followed the changes that came one by one, and those that were confirmed.
 func (s *step) ifConfirmed(ctx context.Context, r *catalog.Reader, entry *dicom.Dataset) (_ *dicom.Dataset, contradicted bool, _ error) {
 	stored, err := r.Record(ctx, catalog.WorkScheduled, s.Study+"/"+s.StepID)
-	if was := catalog.TraitsOf(stored.Body); patientIn(stored) == s.patient() && was.Known() && !was.Contradicts(traitsOf(entry)) {
+	if was := catalog.TraitsOf(stored.Body); patientIn(stored) == s.patient() && was.Known() && !was.Contradicts(catalog.TraitsIn(entry)) {
 		return entry, false, err
 	}
 	return s.entry(), true, err
-}
-
-func traitsOf(set *dicom.Dataset) catalog.Traits {
-	return catalog.Traits{Name: set.String(dicom.PatientName), BirthDate: set.String(dicom.PatientBirthDate), Sex: set.String(dicom.PatientSex)}
 }
 
 // otherPerson is the question whether a message describes the patient whom its ID names.

@@ -86,7 +86,7 @@ func (o *Outbox) reconcile(ctx context.Context, n *notice, images *dicom.Dataset
 	}
 	ordered.Issuer = cmp.Or(ordered.Issuer, o.cfg.Issuer)
 	open := images.String(dicom.IssuerOfPatientID) == "" && (n.patient.Issuer == "" || n.patient.Issuer == o.cfg.Issuer) &&
-		!traitsOf(images).Contradicts(traitsOf(n.order))
+		!catalog.TraitsIn(images).Contradicts(catalog.TraitsIn(n.order))
 	survivor, err := o.cfg.Catalog.Survivor(ctx, ordered)
 	switch {
 	case err != nil:
@@ -97,10 +97,6 @@ func (o *Outbox) reconcile(ctx context.Context, n *notice, images *dicom.Dataset
 		n.order = new(dicom.Dataset)
 	}
 	return nil
-}
-
-func traitsOf(set *dicom.Dataset) catalog.Traits {
-	return catalog.Traits{Name: set.String(dicom.PatientName), BirthDate: set.String(dicom.PatientBirthDate), Sex: set.String(dicom.PatientSex)}
 }
 
 var documentModalities = []string{"DOC", "KO", "PR", "SR"}
