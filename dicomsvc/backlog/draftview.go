@@ -1,8 +1,10 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -27,7 +29,8 @@ const (
 // waiting items. On an island the catalog stands still, so the draft only grows, and every answer
 // is exact. When the ring applies entries again, each draft is out of date at once:
 //
-//   - A read that names studies or instances gets the present catalog plus their items.
+//   - A read that names studies or instances gets the present catalog plus their items. See
+//     ofSubject for the exceptions.
 //   - Another search waits for a new draft if at most exactItemsMax items wait. Otherwise it uses
 //     the last draft, which has this node's new arrivals but not the latest log entries.
 //   - A retrieval by patient or series always waits for a new draft: it must miss no study.
@@ -84,7 +87,7 @@ func (v *draftView) reader(ctx context.Context, about Subject) (*catalog.Reader,
 	switch most := v.pending.exactLimit(); {
 	case r != nil || err != nil:
 	case len(about.Studies)+len(about.Instances) > 0:
-		r, err = v.ofSubject(about, most)
+		r, err = v.ofSubject(ctx, about, most)
 	case !about.Outline && v.pending.size() > most:
 		r, err = v.extended(ctx, true)
 	}
@@ -97,16 +100,42 @@ func (v *draftView) reader(ctx context.Context, about Subject) (*catalog.Reader,
 	return r, err
 }
 
-// ofSubject returns a reader of the present catalog and the items of a subject, or nil if it has
-// more than most instances.
-func (v *draftView) ofSubject(about Subject, most int) (*catalog.Reader, error) {
+// ofSubject returns a reader of the present catalog and the items of a subject. It returns nil if
+// the subject has more than most instances. It also returns nil if other items matter; see moveWaits.
+func (v *draftView) ofSubject(ctx context.Context, about Subject, most int) (*catalog.Reader, error) {
 	waiting := v.pending.snapshot(0) // before the catalog's, as in rebuildOverlay
 	defer waiting.close()
 	items, fits, err := waiting.itemsOf(about, most)
 	if !fits {
 		return nil, err
 	}
+	if waits, err := v.moveWaits(ctx, append(studiesOf(items), about.Studies...)); waits || err != nil {
+		return nil, err
+	}
 	return v.catalog.With(items)
+}
+
+// moveWaits reports whether a move from or into one of studies involves a study that has not
+// reached the catalog yet. Any waiting item of that study may then decide the patient.
+func (v *draftView) moveWaits(ctx context.Context, studies []string) (bool, error) {
+	corrections, err := catalog.CorrectionsNaming(ctx, v.catalog.Reader, catalog.PatientKey{}, studies...)
+	for _, c := range corrections {
+		isMove := c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries
+		if !isMove || c.Undone() || !slices.Contains(studies, c.Study) && !slices.Contains(studies, c.ToUID) {
+			continue
+		}
+		for _, uid := range []string{c.Study, cmp.Or(c.ToUID, c.Study)} {
+			if !v.pending.concerns(AboutStudy(uid)) {
+				continue
+			}
+			if _, err := v.catalog.Claim(ctx, uid); status.IsNotFound(err) {
+				return true, nil
+			} else if err != nil {
+				return false, err
+			}
+		}
+	}
+	return false, err
 }
 
 // extended gives the current draft the new arrivals and returns its reader. It returns nil if there

@@ -40,13 +40,54 @@ func (s *pendingSet) concerns(about Subject) bool {
 }
 
 // itemsOf returns the items of a subject and all others under their SOP Instance UIDs, since the
-// first version of a UID is served. They come in the order of arrival. fits is false when the
-// subject has more than most instances.
+// first version of a UID is served. It adds the first item of each study, which decides the study's
+// patient. They come in the order of arrival. fits is false when the subject has more than most
+// instances.
 func (p *pendingSnapshot) itemsOf(about Subject, most int) (items []catalog.AddItem, fits bool, err error) {
 	uids, err := p.instancesOf(about, most)
 	if err != nil || len(uids) > most {
 		return nil, false, err
 	}
+	for known := 0; known < len(uids) && err == nil; {
+		known = len(uids)
+		if items, err = p.itemsUnder(uids); err == nil {
+			err = p.addFirstOf(studiesOf(items), uids)
+		}
+	}
+	return items, err == nil, err
+}
+
+// addFirstOf adds the SOP Instance UID of each study's oldest item to uids.
+func (p *pendingSnapshot) addFirstOf(studies []string, uids map[string]bool) error {
+	left := setOf(studies)
+	for _, e := range p.inMemory {
+		if left[e.Item.StudyInstanceUID] {
+			uids[e.Item.SOPInstanceUID] = true
+			delete(left, e.Item.StudyInstanceUID)
+		}
+	}
+	if p.overflow == nil {
+		return nil
+	}
+	for study := range left {
+		if err := p.overflow.EachOf(study, func(uid string) bool { uids[uid] = true; return false }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// studiesOf returns the Study Instance UIDs of some items, each once.
+func studiesOf(items []catalog.AddItem) (studies []string) {
+	for i := range items {
+		studies = append(studies, items[i].StudyInstanceUID)
+	}
+	slices.Sort(studies)
+	return slices.Compact(studies)
+}
+
+// itemsUnder returns the items under some SOP Instance UIDs, in the order of arrival.
+func (p *pendingSnapshot) itemsUnder(uids map[string]bool) (items []catalog.AddItem, _ error) {
 	var found []catalog.Queued
 	for _, e := range p.inMemory {
 		if uids[e.Item.SOPInstanceUID] {
@@ -57,12 +98,12 @@ func (p *pendingSnapshot) itemsOf(about Subject, most int) (items []catalog.AddI
 		for uid := range uids {
 			numbers, _, err := p.overflow.Under(uid)
 			if err != nil {
-				return nil, false, err
+				return nil, err
 			}
 			for _, number := range numbers {
 				e, err := p.overflow.Get(number)
 				if err != nil {
-					return nil, false, err
+					return nil, err
 				}
 				found = append(found, e)
 			}
@@ -72,7 +113,7 @@ func (p *pendingSnapshot) itemsOf(about Subject, most int) (items []catalog.AddI
 	for _, e := range found {
 		items = append(items, *e.Item)
 	}
-	return items, true, nil
+	return items, nil
 }
 
 // instancesOf returns the SOP Instance UIDs of a subject. It may stop once it has more than most.
