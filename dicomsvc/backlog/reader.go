@@ -61,6 +61,16 @@ func (q *Queue) ReaderOf(ctx context.Context, about Subject) (r *catalog.Reader,
 	return q.ReaderFor(ctx, about)
 }
 
+// SnapshotOf is ReaderOf for several reads that must see the same state of the catalog.
+func (q *Queue) SnapshotOf(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
+	if r, done, err = q.ReaderOf(ctx, about); r != q.catalog.Reader {
+		return r, done, err
+	}
+	done()
+	r, err = q.catalog.With(nil)
+	return r, func() { r.Close() }, err
+}
+
 // ReaderFor is ReaderOf for a search, which may look beyond its subject or have none.
 func (q *Queue) ReaderFor(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
 	if !q.pending.overflows() {

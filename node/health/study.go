@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
@@ -71,24 +70,24 @@ type ShardReport struct {
 // status.ErrNotFound.
 func (rep *Reporter) Study(ctx context.Context, uid string) (StudyReport, error) {
 	r := StudyReport{Study: uid, State: "sealed", Versions: []VersionReport{}, Packs: []PackReport{}}
-	study, err := rep.cfg.Backlog.Study(ctx, backlog.AboutStudy(uid))
+	now, done, err := rep.cfg.Backlog.SnapshotOf(ctx, backlog.AboutStudy(uid)) // a job may replace a pack
 	if err != nil {
 		return r, err
 	}
+	defer done()
+	study, err := now.Study(ctx, uid)
+	if status.IsNotFound(err) {
+		return r, status.ErrNoStudy
+	} else if err != nil {
+		return r, err
+	}
 	r.Instances, r.Series, r.Bytes = study.Instances, study.Series, study.Bytes
-	packs, data, err := rep.packReports(ctx, study.Packs)
-	if err == nil {
-		r.Packs = packs
-		r.Wanted, err = rep.wantedBeyond(ctx, uid, study.Packs)
-	}
-	if errors.Is(err, catalog.ErrNotFound) { // a pack may have been replaced or deleted meanwhile
-		if now, gone := rep.cfg.Backlog.Study(ctx, backlog.AboutStudy(uid)); gone != nil {
-			return r, gone
-		} else if !slices.Equal(now.Packs, study.Packs) {
-			return rep.Study(ctx, uid)
-		}
-	}
+	packs, data, err := rep.packReports(ctx, now, study.Packs)
 	if err != nil {
+		return r, err
+	}
+	r.Packs = packs
+	if r.Wanted, err = rep.wantedBeyond(ctx, now, uid, study.Packs); err != nil {
 		return r, err
 	}
 	for _, p := range packs {
@@ -98,7 +97,7 @@ func (rep *Reporter) Study(ctx context.Context, uid string) (StudyReport, error)
 			}
 		}
 	}
-	for v, err := range rep.cfg.Backlog.Versions(ctx, uid) {
+	for v, err := range now.Versions(ctx, uid, "") {
 		if err != nil {
 			return r, err
 		}
@@ -128,13 +127,13 @@ func (rep *Reporter) Study(ctx context.Context, uid string) (StudyReport, error)
 }
 
 // wantedBeyond returns what the packs of a study shall survive if one of them was sealed to survive less, else nothing.
-func (rep *Reporter) wantedBeyond(ctx context.Context, study string, packs []place.PackID) (place.Survive, error) {
+func (rep *Reporter) wantedBeyond(ctx context.Context, now *catalog.Reader, study string, packs []place.PackID) (place.Survive, error) {
 	want, err := rep.cfg.Ring.Wanted(ctx, study)
 	if want == place.SurviveAuto {
 		want = place.Best(rep.topo.Placed())
 	}
 	for _, id := range packs {
-		p, perr := rep.cat.Pack(ctx, id)
+		p, perr := now.Pack(ctx, id)
 		if err = errors.Join(err, perr); err != nil {
 			return "", err
 		}
@@ -145,11 +144,11 @@ func (rep *Reporter) wantedBeyond(ctx context.Context, study string, packs []pla
 	return "", err
 }
 
-func (rep *Reporter) packReports(ctx context.Context, ids []place.PackID) (out []PackReport, weakest place.Survive, err error) {
+func (rep *Reporter) packReports(ctx context.Context, now *catalog.Reader, ids []place.PackID) (out []PackReport, weakest place.Survive, err error) {
 	out = []PackReport{}
 	lost := place.Lost(rep.topo.Placed())
 	for _, id := range ids {
-		p, err := rep.cat.Pack(ctx, id)
+		p, err := now.Pack(ctx, id)
 		if err != nil {
 			return nil, "", err
 		}

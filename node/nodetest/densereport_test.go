@@ -27,8 +27,12 @@ func TestAStudyIsReportedWhileItsPackIsReplaced(t *testing.T) {
 			s := newDenseRing(t, 4471, 1, sealByHand)
 			study := s.sealImages()[0].study
 			ctx := &interrupting{t.Context(), read, func() { s.awaitDense(study) }}
-			if r, err := s.node("a1").Node().Health().Study(ctx, study); err != nil || len(r.Packs) != 1 || ctx.left > 0 {
-				t.Errorf("replaced at read %d, %d left: got %+v, %v", read, ctx.left, r.Packs, err)
+			r, err := s.node("a1").Node().Health().Study(ctx, study)
+			if err != nil || len(r.Packs) != 1 || ctx.left > 0 {
+				t.Fatalf("replaced at read %d, %d left: got %+v, %v", read, ctx.left, r.Packs, err)
+			}
+			if got, want := r.Versions[0].Pack, r.Packs[0].Pack.String(); got != want {
+				t.Errorf("replaced at read %d: a version is in pack %s, but the study has %s", read, got, want)
 			}
 		})
 	}
