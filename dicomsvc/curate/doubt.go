@@ -5,12 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
-	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -86,24 +83,6 @@ func (s *Service) acceptedPatient(ctx context.Context, key catalog.PatientKey) (
 	return encodeTraits(registered)
 }
 
-// contradictions compares a doubted study with the person whom it contradicts.
-func (s *Service) contradictions(ctx context.Context, p catalog.Principal, study string) ([]Difference, error) {
-	v, err := s.verdict(ctx, study)
-	if err != nil {
-		return nil, err
-	}
-	against, err := s.withinLimits(ctx, p, v.Claim, person{v.Patient, v.Traits})
-	if v.Patient, v.Traits = against.PatientKey, against.Traits; v.Kind == catalog.QCMove && err == nil {
-		return s.moveDifferences(ctx, p, v.Claim, against)
-	}
-	own := v.Claim
-	return []Difference{
-		{"PatientName", own.Own.Name, v.Traits.Name}, {"PatientID", own.Named.ID, v.Patient.ID},
-		{"IssuerOfPatientID", own.Named.Issuer, v.Patient.Issuer},
-		{"PatientBirthDate", own.Own.BirthDate, v.Traits.BirthDate}, {"PatientSex", own.Own.Sex, v.Traits.Sex},
-	}, err
-}
-
 // screenPatients records the doubts about the patients of a correction, which would otherwise hide them.
 // It refuses a correction that would change no study.
 func (s *Service) screenPatients(ctx context.Context, c *catalog.Correction) error {
@@ -122,93 +101,4 @@ func (s *Service) screenPatients(ctx context.Context, c *catalog.Correction) err
 		}
 	}
 	return nil
-}
-
-// A person is a patient as one study or instance describes them.
-type person struct {
-	catalog.PatientKey
-	catalog.Traits
-}
-
-// withinLimits hides who, unless the study names that patient or p may curate a study of theirs.
-func (s *Service) withinLimits(ctx context.Context, p catalog.Principal, study catalog.Claim, who person) (person, error) {
-	reach := s.cfg.Finder.Reach(p, access.Curate)
-	if reach.All() || who.PatientKey == study.Named {
-		return who, nil
-	}
-	within, _, err := s.countStudies(ctx, reach, who.PatientKey)
-	if within == 0 {
-		who = person{Traits: catalog.Traits{Name: "(beyond your limits)"}}
-	}
-	return who, err
-}
-
-// moveDifferences compares the patient whom the answer keep confirms with the people whom it renames.
-// The answer also ends the other doubts about the study, so it adds the people of those.
-func (s *Service) moveDifferences(ctx context.Context, p catalog.Principal, claim catalog.Claim, against person) ([]Difference, error) {
-	others, err := s.receivedAs(ctx, claim.Doubt.Study)
-	if err != nil {
-		return nil, err
-	}
-	kept := person{claim.Patient, claim.Filed}
-	if s.cfg.Identities != nil {
-		if accepted, err := s.cfg.Identities.Traits(ctx, claim.Patient); err != nil {
-			return nil, err
-		} else if accepted.Known() {
-			kept.Traits = accepted
-		}
-	}
-	if own := (person{claim.Named, claim.Own}); own.Contradicts(kept.Traits) {
-		own.Name += " (in the study)"
-		others = append(others, own)
-	}
-	if kept, err = s.withinLimits(ctx, p, claim, kept); err != nil {
-		return nil, err
-	}
-	if against.Known() && (against.PatientKey != kept.PatientKey || !against.Alike(kept.Traits)) {
-		against.Name += " (in other records)"
-		others = append(others, against)
-	}
-	row := func(keyword string, value func(person) string) Difference {
-		var values []string
-		for _, other := range others {
-			values = append(values, value(other))
-		}
-		return Difference{keyword, value(kept), strings.Join(values, `\`)}
-	}
-	return []Difference{
-		row("PatientName", func(p person) string { return p.Name }),
-		row("PatientID", func(p person) string { return p.ID }),
-		row("IssuerOfPatientID", func(p person) string { return p.Issuer }),
-		row("PatientBirthDate", func(p person) string { return p.BirthDate }),
-		row("PatientSex", func(p person) string { return p.Sex }),
-	}, nil
-}
-
-// receivedAs returns the people whom the originals of a study's renamed instances describe.
-func (s *Service) receivedAs(ctx context.Context, study string) (people []person, _ error) {
-	mixed, err := s.catalog.Mixed(ctx, study) // then one ID can stand for several people in a series
-	if err != nil {
-		return nil, err
-	}
-	var last catalog.Instance
-	for in, err := range s.catalog.Served(ctx, study, "") {
-		if err != nil {
-			return nil, err
-		}
-		named := in.Instance.PatientKey
-		known := !mixed && named == last.PatientKey && in.Instance.SeriesInstanceUID == last.SeriesInstanceUID
-		if known || in.Whose.Stray || !in.Whose.Refiled && named.ID != "" {
-			continue
-		}
-		last = in.Instance
-		p := person{named, catalog.Traits{Name: "(the image cannot be read)"}}
-		if header, err := s.cfg.Source.StoredHeader(ctx, retrieve.NewInstance(in.Located)); err == nil {
-			p.Name, p.BirthDate, p.Sex = header.String(dicom.PatientName), header.String(dicom.PatientBirthDate), header.String(dicom.PatientSex)
-		}
-		if !slices.Contains(people, p) {
-			people = append(people, p)
-		}
-	}
-	return people, ctx.Err()
 }

@@ -158,7 +158,7 @@ func (s *Service) Differences(ctx context.Context, p catalog.Principal, item cat
 		return nil, err
 	}
 	if item.Kind.OfStudy() {
-		return s.contradictions(ctx, p, item.StudyInstanceUID)
+		return comparison{s, s.cfg.Finder.Reach(p, access.Curate)}.of(ctx, item.StudyInstanceUID)
 	}
 	served := item.Served
 	if item.Kind == catalog.QCPatient {
