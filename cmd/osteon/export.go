@@ -197,7 +197,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 		return err
 	}
 	if r.Failed > 0 {
-		return fmt.Errorf("%w: %d studies could not be read: run the same command again to retry them", term.ErrPartly, r.Failed)
+		return fmt.Errorf("%w: %d studies were not exported: fix the causes above, then run the same command again", term.ErrPartly, r.Failed)
 	}
 	return heldBack(held)
 }

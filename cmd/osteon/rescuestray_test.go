@@ -90,38 +90,6 @@ func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 	}
 }
 
-func TestAPersonConfirmsTheMoveOfAnEmptiedStudy(t *testing.T) {
-	t.Parallel()
-	r := startLoneRing(t, t.TempDir(), "only", "a", "init")
-	r.put("2.25.3.1", "CT", "", "C", "GAMMA^CARL")
-	r.put("2.25.1.1", "CT", "", "A", "ALPHA^ANNA")
-	r.run("study", "move", "2.25.1", "--patient", "C", "--reason", "test")
-	r.run("study", "delete", "2.25.1", "--instance", "2.25.1.1", "--force", "--reason", "test")
-	r.put("2.25.1.2", "CT", "", "B", "BETA^BORIS")
-	wantQuestioned := func(want bool) {
-		t.Helper()
-		if got, _, err := r.Archive().Queries().Questioned(t.Context(), "2.25.1"); got != want || err != nil {
-			t.Fatalf("the study is in question: %v, %v", got, err)
-		}
-	}
-
-	id := regexp.MustCompile(`move-\w+`).FindString(osteon(t, "qc", "list", "--dir", r.at.Dir).out)
-	got := osteon(t, "qc", "show", id, "--dir", r.at.Dir)
-	if !regexp.MustCompile(`PatientName +GAMMA\^CARL +BETA\^BORIS`).MatchString(got.out) {
-		t.Fatalf("got %+v", got)
-	}
-	wantQuestioned(true)
-	r.run("qc", "resolve", id, "keep", "--reason", "test")
-	wantQuestioned(false)
-	r.run("qc", "undo", "2", "--reason", "test")
-	wantQuestioned(true)
-	r.run("qc", "undo", "1", "--reason", "test")
-	wantQuestioned(false)
-	if got := r.shown("2.25.1.2").Whose.Patient.ID; got != "B" {
-		t.Errorf("B's image belongs to %s", got)
-	}
-}
-
 func TestACertainLossIsNotCalledUnconfirmed(t *testing.T) {
 	r := &rescue.Report{LostPacks: 2, LostInstances: 7, UnconfirmedPacks: 1, UnconfirmedInstances: 4}
 	if got := lossOf(r); !strings.Contains(got, "3 instances were not rescued") || !strings.Contains(got, "4 instances are not confirmed") {

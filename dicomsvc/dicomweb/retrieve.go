@@ -37,7 +37,9 @@ type plan struct {
 func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 	p := &plan{forms: make(map[string]offer), refuse: make(map[string]int), zip: r.wantsZIP()}
 	hash := sha256.New()
-	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
+	sel := r.selection()
+	sel.Confirmed = p.zip // a saved file loses the Warning header
+	for in, err := range s.archive.Instances(r.Context(), r.who, sel) {
 		if err != nil {
 			return nil, failure(err)
 		}

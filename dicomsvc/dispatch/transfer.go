@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
@@ -108,8 +109,12 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 	r := &t.began
 	all, shown := []*retrieve.Instance{}, 0
 	sum := sha256.New()
-	for in, err := range t.cfg.Queries.Instances(access.Undisclosed(ctx), t.cfg.Ring.AsSystem(), itemOf(*r).selection()) {
-		if err != nil {
+	sel := itemOf(*r).selection()
+	sel.Confirmed = true
+	for in, err := range t.cfg.Queries.Instances(access.Undisclosed(ctx), t.cfg.Ring.AsSystem(), sel) {
+		if errors.Is(err, query.ErrUnconfirmedMove) {
+			return study, nil, queue.Fail(queue.Postponed, err)
+		} else if err != nil {
 			return study, nil, queue.Fail(queue.Refused, err)
 		}
 		if shown++; r.Route == "" || t.routable(in) {

@@ -190,6 +190,9 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 	}
 	var list []dimse.Reference
 	for _, in := range has.missing(all) {
+		if in.Whose().Unconfirmed {
+			return queue.Fail(queue.Postponed, query.ErrUnconfirmedMove)
+		}
 		list = append(list, dimse.Reference{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID})
 	}
 	if len(list) == 0 {

@@ -109,7 +109,7 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		named(uid)
 	}
 	found := false
-	for in, err := range j.Query.Instances(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original}) {
+	for in, err := range j.Query.Instances(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true}) {
 		if err == nil && j.check != nil {
 			err = j.check()
 		}

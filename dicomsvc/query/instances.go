@@ -20,6 +20,9 @@ type Selection struct {
 	Issuer string
 	// Original asks for the instances as they were received, without corrections; they are named as they are served.
 	Original bool
+	// Confirmed refuses a study whose move is unconfirmed, with ErrUnconfirmedMove. Set it if no
+	// warning can reach the receiver. It does not apply to originals.
+	Confirmed bool
 }
 
 func (s Selection) check() error {

@@ -19,6 +19,9 @@ import (
 
 var errRefiled = fmt.Errorf("%w: the original names another patient, so only a curator or an admin may read it", status.ErrDenied)
 
+// ErrUnconfirmedMove refuses an instance whose move is in question. It wraps status.ErrConflict.
+var ErrUnconfirmedMove = fmt.Errorf("%w: a curator must confirm the study's patient first; see osteon qc list", status.ErrConflict)
+
 // certain reports whether a limit is that of a patient or a link, who get nothing that is in question.
 func certain(l access.Limit) bool { return l.Certain || len(l.Patients) > 0 }
 
@@ -124,16 +127,17 @@ func (f *Finder) mixed(ctx context.Context, study string) (bool, error) {
 
 // A handover decides, for one call, which instances the caller gets, and puts them on record.
 type handover struct {
-	finder   *Finder
-	call     *access.Call
-	view     *scope
-	original bool
-	curated  *scope // of a caller who asks for originals
-	strays   map[access.Subject]bool
+	finder    *Finder
+	call      *access.Call
+	view      *scope
+	original  bool
+	confirmed bool
+	curated   *scope // of a caller who asks for originals
+	strays    map[access.Subject]bool
 }
 
 func (f *Finder) handover(c *access.Call, sel Selection) *handover {
-	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, strays: map[access.Subject]bool{}}
+	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed, strays: map[access.Subject]bool{}}
 	if sel.Original {
 		h.curated = f.scopeOf(c.Who, access.Curate)
 	}
@@ -149,6 +153,9 @@ func (h *handover) give(ctx context.Context, in *retrieve.Instance) (bool, error
 		if covered, err := h.curated.study(ctx, study); !covered || !h.finder.guard.Permits(c.Who, access.Curate) {
 			return false, cmp.Or(err, errRefiled)
 		}
+	}
+	if h.confirmed && !h.original && w.Unconfirmed {
+		return false, ErrUnconfirmedMove
 	}
 	if own := (access.Subject{Study: study, Patient: w.Patient}); w.Stray && !h.strays[own] {
 		h.strays[own] = true

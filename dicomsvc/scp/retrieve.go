@@ -250,6 +250,9 @@ func (t *transfer) result(ctx context.Context) dimse.Result {
 	case n.Failed > 0 || n.Warning > 0:
 		r.Status = dimse.StatusCoerced
 	}
+	if t.why == query.ErrUnconfirmedMove.Error() {
+		r.ErrorComment = "a curator must confirm the study's patient; see osteon qc list"
+	}
 	return r
 }
 
@@ -379,6 +382,9 @@ type parcel struct {
 func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(class string) []string) *parcel {
 	if in == nil {
 		return &parcel{err: fmt.Errorf("instance: %w", status.ErrNotFound)}
+	}
+	if in.Whose().Unconfirmed { // refused here, so that the other studies of the request still go
+		return &parcel{err: query.ErrUnconfirmedMove}
 	}
 	syntaxes := takes(in.SOPClassUID)
 	if len(syntaxes) == 0 {

@@ -17,6 +17,8 @@ type Whose struct {
 	Stray bool
 	// Refiled is set if the instance, as it was received, names another person than Patient.
 	Refiled bool
+	// Unconfirmed is set if the study that shows the instance has an open question QCMove.
+	Unconfirmed bool
 
 	renamed bool // it needs its study's patient although the study was not corrected
 }
@@ -32,6 +34,7 @@ type ownership struct {
 	moved    bool       // a person has given this very series to its patient
 	given    PatientKey // for whom a person has made the series a study of its own
 	mixed    bool
+	doubt    QCKind // about the study that shows the series; zero in a ring without corrections
 	known    map[PatientKey]kinship
 }
 
@@ -55,6 +58,11 @@ func (c rulings) ownership(series seriesName, stored, home *studyRow, namedBy fu
 	}
 	o := &ownership{rulings: c, namedBy: namedBy, series: series, patient: home.patient, received: was.patient, mixed: mixed}
 	o.changed = (kept || home.uid != stored.uid) && likenessOf(was.names, was.patientSet).contradicts(likenessOf(home.names, home.patientSet))
+	if corrected {
+		if o.doubt, err1 = c.openDoubt(home.uid); err1 != nil {
+			return nil, err1
+		}
+	}
 	if home.uid == stored.uid {
 		return o, nil
 	}
@@ -125,7 +133,7 @@ func (o *ownership) question(named PatientKey, v VersionID) (patientQuestion, er
 }
 
 func (o *ownership) whose(in *Instance) (Whose, error) {
-	w, named := Whose{Patient: o.patient, Refiled: o.changed}, in.PatientKey
+	w, named := Whose{Patient: o.patient, Refiled: o.changed, Unconfirmed: o.doubt == QCMove}, in.PatientKey
 	if named == o.patient && named == o.received && !o.mixed {
 		return w, nil
 	}
@@ -134,13 +142,13 @@ func (o *ownership) whose(in *Instance) (Whose, error) {
 	switch {
 	case q.answered:
 	case q.asked && q.misfit == misfitName:
-		w = Whose{Patient: named, Stray: true}
+		w = Whose{Patient: named, Stray: true, Unconfirmed: w.Unconfirmed}
 	case q.same, q.former:
 	case !q.asked && refers(in.SOPClassUID): // a report that was written under a merge since undone
 		w.renamed = true
 	default:
 		patient, failed := o.living(named)
-		w, err = Whose{Patient: patient, Stray: true}, firstError(err, failed)
+		w, err = Whose{Patient: patient, Stray: true, Unconfirmed: w.Unconfirmed}, firstError(err, failed)
 	}
 	return w, err
 }
