@@ -12,6 +12,7 @@ import (
 
 // refuse fails every change of a1's files below the folders.
 func (s *scenario) refuse(folders ...string) {
+	s.refused = folders
 	s.node("a1").Disk.Watch(func(_ Op, name string) error {
 		for _, folder := range folders {
 			if strings.HasPrefix(name, folder) {
@@ -22,8 +23,18 @@ func (s *scenario) refuse(folders ...string) {
 	})
 }
 
-// damage flips a bit in an image of a shard in the copy. A second call mends it.
+// stopMending also refuses the shards of the copy. Otherwise the node may write a bad one again.
+func (s *scenario) stopMending() { s.refuse(append([]string{"/shards/"}, s.refused...)...) }
+
+// damage spoils a shard in the copy until the test calls flip.
 func (s *scenario) damage(path string) {
+	synctest.Wait() // so that no check of the copy runs between the next two steps
+	s.flip(path)
+	s.stopMending()
+}
+
+// flip flips a bit in an image of a shard in the copy.
+func (s *scenario) flip(path string) {
 	s.ring.must(flipBit(s.node("a1").Disk.Mount(), path, 8*50_000))
 }
 
@@ -67,7 +78,7 @@ func TestAnEarlierPackWithoutAKeyDoesNotHoldUpARestore(t *testing.T) {
 		s.beginEpoch()
 		s.awaitOldestEpoch(2)
 		s.refuse("/shards/")
-		s.ring.must(s.node("a1").Disk.Mount().Rename(s.newInCopy(old), "/shard.away"))
+		s.dropFromCopy(s.newInCopy(old))
 		s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 		s.wantError(s.finishRestore(false), "cannot be read whole: 1")
 		s.ring.must(s.finishRestore(true))
@@ -90,7 +101,6 @@ func TestAnUnfitPackDoesNotHideOneThatCannotBeRead(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		second := s.newInCopy(first)
 		s.damage(second)
-		s.stopCopying()
 		s.awaitDense(study)
 
 		s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
@@ -98,7 +108,7 @@ func TestAnUnfitPackDoesNotHideOneThatCannotBeRead(t *testing.T) {
 			t.Fatalf("got %+v", r)
 		}
 		s.wantError(s.finishRestore(true), "only the off-ring copy has")
-		s.damage(second)
+		s.flip(second)
 		s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
 		s.wantAllReadable(kept)
 	})
@@ -118,7 +128,7 @@ func TestForceDoesNotGiveUpANewerPackThatCannotBeRead(t *testing.T) {
 
 		s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 		s.wantError(s.finishRestore(true), "only the off-ring copy has")
-		s.damage(path)
+		s.flip(path)
 		s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
 		s.wantAllReadable(objects)
 	})

@@ -28,6 +28,7 @@ func (s *scenario) refill(key string, table io.Reader) (r *rescue.Report, order 
 }
 
 func (s *scenario) dropFromCopy(path string) {
+	s.stopMending()
 	s.ring.must(s.node("a1").Disk.Mount().Rename(path, "/shard.away"))
 }
 

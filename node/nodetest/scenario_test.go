@@ -24,6 +24,8 @@ type scenario struct {
 	*testing.T
 	ring *Ring
 	load *Workload
+
+	refused []string // the folders of the last call of refuse
 }
 
 // newScenario builds a ring of that many sites and nodes a site.
