@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"io"
 	"net"
 	"net/http"
 	"regexp"
@@ -23,19 +25,40 @@ func unconfirmedMove(t *testing.T) (r *loneRing, question string) {
 	return r, regexp.MustCompile(`move-\w+`).FindString(osteon(t, "qc", "list", "--dir", r.at.Dir).out)
 }
 
-func (r *loneRing) cMove(study, to string) dimse.Response {
+// retrieve sends a C-MOVE to an AE, or a C-GET if to is empty. The C-GET refuses every image.
+func (r *loneRing) retrieve(study, to string) (answer dimse.Response) {
 	conn, err := net.Dial("tcp", r.at.DIMSE)
 	r.check(err)
-	client, err := dimse.Dial(r.t.Context(), conn, dimse.ClientConfig{Association: dul.RequestorConfig{
-		CallingAE: to, CalledAE: "OSTEON",
-		Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}}},
-	}})
+	ctx, class := r.t.Context(), r.shown("2.25.1.2").Instance.SOPClassUID
+	asked := dul.RequestorConfig{CallingAE: "OSTEON", CalledAE: "OSTEON", Roles: []dul.Role{{SOPClass: class, SCP: true}}}
+	for i, abstract := range []string{class, dimse.StudyRootGet, dimse.StudyRootMove} {
+		asked.Contexts = append(asked.Contexts, dul.ProposedContext{ID: byte(2*i + 1), AbstractSyntax: abstract, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}})
+	}
+	client, err := dimse.Dial(ctx, conn, dimse.ClientConfig{Association: asked})
 	r.check(err)
 	defer client.Close()
 	keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, study)
-	answer, err := client.Move(r.t.Context(), dimse.QueryArgs{SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: to}, nil)
-	r.check(err, client.Release(r.t.Context()))
+	if to != "" {
+		answer, err = client.Move(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: to}, nil)
+	} else {
+		refuse := func(context.Context, *dimse.StoreRequest) dimse.StoreResponse {
+			return dimse.StoreResponse{Status: dimse.StatusOutOfResources}
+		}
+		answer, err = client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: keys}, refuse, nil)
+	}
+	r.check(err, client.Release(ctx))
 	return answer
+}
+
+func (r *loneRing) getStudy(path, accept string) (*http.Response, string) {
+	req, err := http.NewRequestWithContext(r.t.Context(), "GET", "http://"+r.at.HTTP+"/dicom-web/studies/"+path, nil)
+	r.check(err)
+	req.Close, req.Header["Accept"] = true, []string{accept}
+	got, err := http.DefaultClient.Do(req)
+	r.check(err)
+	body, err := io.ReadAll(got.Body)
+	r.check(err, got.Body.Close())
+	return got, string(body)
 }
 
 func TestAnUnconfirmedMoveDoesNotLeaveWithoutAWarning(t *testing.T) {
@@ -45,21 +68,22 @@ func TestAnUnconfirmedMoveDoesNotLeaveWithoutAWarning(t *testing.T) {
 	peer := startLoneRing(t, t.TempDir(), "peer", "a", "init")
 	r.run("ae", "add", "OSTEON", "--address", peer.at.DIMSE, "--notify", "studies")
 
-	if got := r.cMove(study+`\2.25.3`, "OSTEON"); got.Counters != (dimse.Counters{Completed: 1, Failed: 1}) || !strings.Contains(got.ErrorComment, cause) {
+	if got := r.retrieve(study+`\2.25.3`, "OSTEON"); got.Counters != (dimse.Counters{Completed: 1, Failed: 1}) || !strings.Contains(got.ErrorComment, cause) {
 		t.Errorf("C-MOVE with another study: %+v", got)
+	}
+	if got := r.retrieve(`2.25.3\`+study, ""); got.Counters.Failed != 2 || !strings.Contains(got.ErrorComment, cause) {
+		t.Errorf("C-GET after another failure: %+v", got)
 	}
 	if got := osteon(t, "export", "--all", "--out", t.TempDir(), "--dir", r.at.Dir); got.code == exitOK ||
 		!strings.Contains(got.err, cause) || !strings.Contains(got.out, "1 studies with 1 files") {
 		t.Fatalf("export: %+v", got)
 	}
-	for accept, want := range map[string]int{"application/zip": http.StatusConflict, `multipart/related; type="application/dicom"`: http.StatusOK} {
-		req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+r.at.HTTP+"/dicom-web/studies/"+study, nil)
-		r.check(err)
-		req.Close, req.Header["Accept"] = true, []string{accept}
-		got, err := http.DefaultClient.Do(req)
-		r.check(err)
-		if r.check(got.Body.Close()); got.StatusCode != want {
-			t.Errorf("%s: got %s, want %d", accept, got.Status, want)
+	for _, path := range []string{study, study + "/series/2.25.1.0/instances/2.25.1.2"} {
+		if got, body := r.getStudy(path, "application/zip"); got.StatusCode != http.StatusConflict || !strings.Contains(body, "after the curator") {
+			t.Errorf("ZIP of %s: got %s, %q", path, got.Status, body)
+		}
+		if got, _ := r.getStudy(path, `multipart/related; type="application/dicom"`); got.StatusCode != http.StatusOK || !strings.Contains(got.Header.Get("Warning"), "patient") {
+			t.Errorf("%s: got %s, %v", path, got.Status, got.Header)
 		}
 	}
 	r.run("export", study, "--original", "--out", t.TempDir())
@@ -80,7 +104,7 @@ func TestAnUnconfirmedMoveDoesNotLeaveWithoutAWarning(t *testing.T) {
 		t.Errorf("the peer got the image as %s's", got)
 	}
 	r.run("export", study, "--out", t.TempDir())
-	if got := r.cMove(study, "OSTEON"); got.Status != dimse.StatusSuccess {
+	if got := r.retrieve(study, "OSTEON"); got.Status != dimse.StatusSuccess {
 		t.Errorf("C-MOVE after the answer: %+v", got)
 	}
 }

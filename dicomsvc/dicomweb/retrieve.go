@@ -37,9 +37,8 @@ type plan struct {
 func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 	p := &plan{forms: make(map[string]offer), refuse: make(map[string]int), zip: r.wantsZIP()}
 	hash := sha256.New()
-	sel := r.selection()
-	sel.Confirmed = p.zip // a saved file loses the Warning header
-	for in, err := range s.archive.Instances(r.Context(), r.who, sel) {
+	r.confirmed = p.zip // a saved file loses the Warning header
+	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
 		if err != nil {
 			return nil, failure(err)
 		}
@@ -136,7 +135,7 @@ func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 	if bad != nil {
 		return bad
 	}
-	if r.instance == "" || p.first.Whose().Stray { // a viewer asks for thousands of single instances
+	if whose := p.first.Whose(); r.instance == "" || whose.Stray || whose.Unconfirmed { // a viewer asks for thousands of single instances
 		warnOfPatient(s, w.Header(), r, r.study)
 	}
 	if notModified(w, r, p.etag) {

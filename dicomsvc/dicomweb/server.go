@@ -211,11 +211,14 @@ type request struct {
 	params []parameter
 	accept acceptable
 	root   string // absolute URL of the service, without a slash at the end
+
+	confirmed bool // query.Selection.Confirmed, for every listing of the request
 }
 
 // selection names what the path names.
 func (r *request) selection() query.Selection {
 	sel := query.Selection{Original: slices.ContainsFunc(r.params, func(p parameter) bool { return p.name == "original" && p.value != "false" })}
+	sel.Confirmed = r.confirmed
 	for _, level := range []struct {
 		to  *[]string
 		uid string
@@ -368,7 +371,11 @@ func failure(err error) *problem {
 		return newProblem(http.StatusNotAcceptable, err.Error(), "ask for transfer-syntax=* to get what is stored")
 	}
 	code := status.HTTP(err)
-	p := newProblem(code, status.Message(err), remedyFor(code))
+	remedy := remedyFor(code)
+	if errors.Is(err, query.ErrUnconfirmedMove) {
+		remedy = "try again after the curator has answered"
+	}
+	p := newProblem(code, status.Message(err), remedy)
 	p.kind = err
 	switch code {
 	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:

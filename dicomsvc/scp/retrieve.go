@@ -102,6 +102,7 @@ type transfer struct {
 	counters dimse.Counters
 	failed   []string
 	why      string // of the first that failed
+	heldBack bool   // an instance failed with query.ErrUnconfirmedMove
 }
 
 // begin lists what a request asks for. Pending responses are sent on a timer from now on until stop.
@@ -188,6 +189,7 @@ func (t *transfer) done(instance string, status uint16, err error) {
 		t.counters.Failed++
 		t.failed = append(t.failed, instance)
 		t.why = cmp.Or(t.why, whyFailed(status, err))
+		t.heldBack = t.heldBack || errors.Is(err, query.ErrUnconfirmedMove)
 	}
 }
 
@@ -250,7 +252,7 @@ func (t *transfer) result(ctx context.Context) dimse.Result {
 	case n.Failed > 0 || n.Warning > 0:
 		r.Status = dimse.StatusCoerced
 	}
-	if t.why == query.ErrUnconfirmedMove.Error() {
+	if t.heldBack {
 		r.ErrorComment = "a curator must confirm the study's patient; see osteon qc list"
 	}
 	return r
