@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -133,29 +132,7 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	if err := g.print(r, func(w io.Writer) { printRescue(w, r, to) }); err != nil {
 		return err
 	}
-	if r.LostPacks == 0 && !r.Whole() {
-		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", term.ErrPartly, r.Unread)
-	}
-	if !r.Whole() {
-		return fmt.Errorf("%w: %s; report.json says why; if shards are missing, add more directories to --shards", term.ErrPartly, lossOf(r))
-	}
-	if len(r.Uncorrected) > 0 {
-		return fmt.Errorf("%w: %d studies lack some of their corrections; check the studies under uncorrected in report.json", term.ErrPartly, len(r.Uncorrected))
-	}
-	return nil
-}
-
-// lossOf counts the lost packs apart from the unconfirmed ones.
-func lossOf(r *rescue.Report) string {
-	packs, instances := r.UnconfirmedPacks, r.UnconfirmedInstances
-	var parts []string
-	if packs < r.LostPacks {
-		parts = append(parts, fmt.Sprintf("%d packs with %d instances were not rescued", r.LostPacks-packs, r.LostInstances-instances))
-	}
-	if packs > 0 {
-		parts = append(parts, fmt.Sprintf("%d packs with %d instances are not confirmed as rescued", packs, instances))
-	}
-	return strings.Join(parts, ", and ")
+	return rescueOutcome(r)
 }
 
 // warnOfLag names the large automatic backups that are the only source of the rescue.
@@ -326,62 +303,4 @@ func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, 
 		return nil, errors.Join(fmt.Errorf("%s in %s: %w", keys.EscrowFile, from, err), f.Close())
 	}
 	return &lockedTable{table, f, from.String()}, nil
-}
-
-func printRescue(w io.Writer, r *rescue.Report, dir string) {
-	fmt.Fprintf(w, "rescued     %d instances, %s, from %d packs, to %s\n", r.Instances, term.Bytes(r.Bytes), r.Packs, dir)
-	fmt.Fprintf(w, "as of       %s, catalog index %d\n", r.Made.Local().Format(time.DateTime), r.Applied)
-	for _, line := range []struct {
-		n    int
-		what string
-	}{
-		{int(r.AuditEntries), "entries of the audit log are in " + rescuedAuditFile},
-		{r.AuditUnread, "copies of the audit log could not be read in full; the warnings above say why"},
-		{r.There, "instances were already in the output"},
-		{r.Resealed, "packs had been resealed, and were read from the packs that replaced them"},
-		{r.Earlier, "packs were missing, and were read from the packs that they had replaced"},
-		{r.NewerPacks, "packs were sealed after the backup was written"},
-		{r.Journalled, "instances came from journals, because no pack supplied them"},
-		{r.Unread, "instances are in journals but were not rescued"},
-		{r.Corrected, "instances have their corrections applied"},
-		{len(r.Uncorrected), "studies have an instance that could not be corrected, and may name the wrong patient; report.json lists them under uncorrected"},
-		{len(r.CheckPatient), "studies may name the wrong patient; check the studies under check_patient in report.json before you use them"},
-		{r.WithoutArrival, "instances were sent without the issuer, character set, site, sender and time of their arrival, because the receiver was not restored from this backup; it may join patients with equal IDs"},
-		{r.IssuerUnknown, "instances have no issuer in this backup of an earlier release; those that name none got the issuer that their sender has now"},
-		{len(r.KeptApart), "studies got an issuer UNKNOWN-..., because another patient has their ID; report.json lists them, and osteon patient merge corrects them"},
-		{r.Further, "instances are additional versions of a UID that already has a file"},
-		{r.Deleted, "instances were skipped because they had been deleted"},
-		{r.UnderDeletedUIDs, "instances in newer packs were skipped because the backup lists their UIDs as deleted; if they were readmitted, rescue with a newer backup"},
-		{r.DeletedSince, "of the rescued instances were deleted after this backup was written; to leave them out, rescue with a newer backup"},
-		{r.DamagedShards, "shards were damaged; other shards were used instead"},
-		{max(0, r.Unsealed-r.UnsealedRescued), "instances are missing: they were not sealed when the keys were written, and no readable journal has them"},
-		{r.UnknownShards, "shard files have no key: they were sealed after the backup was written, or were no longer in use"},
-	} {
-		if line.n > 0 {
-			fmt.Fprintf(w, "%11d %s\n", line.n, line.what)
-		}
-	}
-	if len(r.Held) > 0 {
-		fmt.Fprintf(w, "held        %d studies are on hold, so their files must be kept; report.json lists them\n", len(r.Held))
-	}
-	if r.Untraced > 0 {
-		fmt.Fprintf(w, "%11d packs outside the backup have too few readable shards; they may be newer studies, reseals of lost packs, or no longer in use\n", r.Untraced)
-	}
-	for _, j := range r.Unopened {
-		fmt.Fprintf(w, "not read    the journal in %s, which may hold unsealed instances: %s\n", term.Escape(j.Dir), term.Escape(j.Why))
-	}
-	if r.Unsealed > r.UnsealedRescued || r.UnknownShards+r.Untraced+r.UnderDeletedUIDs+len(r.Unopened) > 0 {
-		fmt.Fprintln(w, "keep        the old disks, because they may hold more images; the manual's page on rescue says how to check that")
-	}
-	for _, l := range r.Lost {
-		label, pack := "lost", l.Pack.String()
-		if l.Unconfirmed {
-			label = "unconfirmed"
-		}
-		if l.Study != "" {
-			pack += " of study " + term.Escape(l.Study)
-		}
-		shards := fmt.Sprintf("%d of %d shards found: ", l.Shards, l.Needed)
-		fmt.Fprintf(w, "%-11s pack %s, %d instances: %s%s\n", label, pack, l.Lost, shards, term.Escape(strings.TrimPrefix(l.Why, shards)))
-	}
 }

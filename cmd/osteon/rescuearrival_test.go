@@ -288,8 +288,10 @@ func TestRescueByTheFolderBackup(t *testing.T) {
 		t.Errorf("with a wrong key: %+v", got)
 	}
 	var closed map[string]json.RawMessage
-	must(t, &closed, "rescue", "--shards", old.at.Dir+","+filepath.Join(saved, "shards"), "--keys", table, "--identity", key, "--out", out)
-	if closed["unopened_journals"] == nil {
+	got := osteon(t, "rescue", "--shards", old.at.Dir+","+filepath.Join(saved, "shards"), "--keys", table, "--identity", key, "--out", out, "--json")
+	old.check(json.Unmarshal([]byte(got.out), &closed))
+	allSealed := string(closed["unsealed"]) == "0" // the node may have written the table before the seal
+	if closed["unopened_journals"] == nil || (got.code == exitOK) != allSealed {
 		t.Errorf("without the folder backup: got %s", closed)
 	}
 

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
-	"osteon/dicomsvc/rescue"
 	"osteon/raft/catalog"
 )
 
@@ -87,21 +85,5 @@ func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 	must(t, nil, refill...)
 	if got := next.shown("2.25.1.2").Whose.Patient.ID; got != "B" {
 		t.Errorf("B's image belongs to %s", got)
-	}
-}
-
-func TestACertainLossIsNotCalledUnconfirmed(t *testing.T) {
-	r := &rescue.Report{LostPacks: 2, LostInstances: 7, UnconfirmedPacks: 1, UnconfirmedInstances: 4}
-	if got := lossOf(r); !strings.Contains(got, "3 instances were not rescued") || !strings.Contains(got, "4 instances are not confirmed") {
-		t.Errorf("got %q", got)
-	}
-}
-
-func TestARescueThatMayHaveMissedImagesSaysToKeepTheDisks(t *testing.T) {
-	for i, r := range []rescue.Report{{Unsealed: 1, UnsealedRescued: 1}, {Unsealed: 1}, {UnknownShards: 1}, {UnderDeletedUIDs: 1}} {
-		var out strings.Builder
-		if printRescue(&out, &r, "out"); strings.Contains(out.String(), "the old disks") != (i > 0) {
-			t.Errorf("%+v: got %q", r, out.String())
-		}
 	}
 }

@@ -99,7 +99,7 @@ func (r *run) countOutside(ctx context.Context, study string, in *erasure.Manife
 		return
 	}
 	if p == nil {
-		r.countUnplaced(study, in, row)
+		r.countUnplaced(ctx, study, in, row)
 		return
 	}
 	if r.makeUp(p.Pack, left); !isLost(p) {

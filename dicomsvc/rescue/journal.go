@@ -116,7 +116,7 @@ func (r *run) journalled(ctx context.Context, in *Journalled) error {
 	} else if p := r.lostOwner(ctx, in.Version, row); p != nil {
 		r.makeUp(p.Pack, nil)
 	} else {
-		r.countUnplaced(in.Study, &in.ManifestInstance, row)
+		r.countUnplaced(ctx, in.Study, &in.ManifestInstance, row)
 	}
 	r.report.Journalled++
 	r.count(done, &in.ManifestInstance)

@@ -94,9 +94,9 @@ func (r *run) derive(ctx context.Context, p *outsider, earlier map[place.EncodeI
 }
 
 // countUnsealed notes a rescued instance that no pack of the table has.
-func (r *run) countUnsealed(in *erasure.ManifestInstance) {
+func (r *run) countUnsealed(ctx context.Context, in *erasure.ManifestInstance) {
 	r.report.UnsealedRescued++
-	if in.Provenance.At.After(r.report.Made) {
+	if r.cameLater(ctx, in) {
 		r.report.Unsealed++
 	}
 	r.report.Unsealed = max(r.report.Unsealed, r.report.UnsealedRescued)

@@ -48,6 +48,9 @@ type Report struct {
 	Uncorrected []string `json:"uncorrected,omitempty"`
 	// CheckPatient are the studies with an instance whose patient the table cannot tell.
 	CheckPatient []string `json:"check_patient,omitempty"`
+	// PatientConflicts are those of CheckPatient in which a correction seems to have renamed another
+	// person, or whose move is unconfirmed.
+	PatientConflicts []string `json:"patient_conflicts,omitempty"`
 	// Held are the Study Instance UIDs, the first lostMax, of which nothing may be deleted.
 	Held []string `json:"held,omitempty"`
 

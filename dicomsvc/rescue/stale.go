@@ -111,11 +111,11 @@ func (r *run) unconfirmed(p *listed) bool {
 }
 
 // countUnplaced notes a rescued instance that no lost pack is known to have. row may be nil.
-func (r *run) countUnplaced(study string, in *erasure.ManifestInstance, row *catalog.Pack) {
+func (r *run) countUnplaced(ctx context.Context, study string, in *erasure.ManifestInstance, row *catalog.Pack) {
 	if len(r.gap.packs) > 0 && !in.Provenance.At.After(r.report.Made) {
 		r.gap.unplaced[studyTag(study)] = true
 	}
 	if row == nil || !r.leftInGap(row) { // else it was sealed
-		r.countUnsealed(in)
+		r.countUnsealed(ctx, in)
 	}
 }

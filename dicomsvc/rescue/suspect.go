@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
@@ -16,14 +17,31 @@ import (
 
 // suspects holds what a rescue has seen of corrected studies. The keys are Study Instance UIDs.
 type suspects struct {
-	first              map[[2]string]catalog.Traits // the first known person, by the study as received and as shown
-	lastMove           map[string][16]byte
-	check, uncorrected map[string]bool
+	first       map[[2]string]person // the first known person, by the study as received and as shown
+	lastMove    map[string][16]byte
+	check       map[string]bool // true for a conflict
+	uncorrected map[string]bool
 }
 
 func newSuspects() suspects {
-	return suspects{map[[2]string]catalog.Traits{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}}
+	return suspects{map[[2]string]person{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}}
 }
+
+// A person is the patient whom an instance or a correction names.
+type person struct {
+	id string
+	catalog.Traits
+}
+
+func (p person) resembles(q person) bool { return p.Traits == q.Traits || p.Alike(q.Traits) }
+
+// differs reports whether p and q seem to be two people.
+func (p person) differs(q person) bool {
+	return p.Contradicts(q.Traits) || p.id != q.id && p.id != "" && q.id != "" && !p.resembles(q)
+}
+
+// note lists a study under CheckPatient, and under PatientConflicts too if conflict is set.
+func (s suspects) note(study string, conflict bool) { s.check[study] = s.check[study] || conflict }
 
 // decided notes the studies about whose patient the ring had an open question. A table has the moves
 // before the doubts.
@@ -35,36 +53,59 @@ func (s suspects) decided(c catalog.Command) {
 		}
 	case catalog.Doubt:
 		if c.Kind != 0 && c.Move == s.lastMove[c.Study] {
-			s.check[c.Study] = true
+			s.note(c.Study, c.Kind == catalog.QCMove)
 		}
 	}
 }
 
 func (s suspects) report(r *Report) {
 	r.CheckPatient, r.Uncorrected = slices.Sorted(maps.Keys(s.check)), slices.Sorted(maps.Keys(s.uncorrected))
+	r.PatientConflicts = slices.DeleteFunc(slices.Clone(r.CheckPatient), func(study string) bool { return !s.check[study] })
 }
 
 // screen notes the study of an instance that may leave under the wrong patient. change is nil if
 // the instance leaves as it was received.
 func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog.Amendment, in *erasure.ManifestInstance, from erasure.Object) {
-	if r.table.amended.renamed[study] && r.cameLater(ctx, in) {
-		r.suspects.check[shownIn] = true
-	}
-	if change == nil || change.PatientKey.ID == "" || r.table.Head.Strays || r.suspects.check[shownIn] {
+	s := r.suspects
+	later := r.table.amended.renamed[study] && r.cameLater(ctx, in)
+	if change == nil || change.PatientKey.ID == "" {
+		if later {
+			s.note(shownIn, false)
+		}
 		return
 	}
-	id, named, err := receivedPatient(ctx, in, from)
+	if r.table.Head.Strays && !later || s.check[shownIn] {
+		return
+	}
+	named, err := receivedPatient(ctx, in, from)
+	if err != nil {
+		s.note(shownIn, false)
+		return
+	}
+	s.compare(study, shownIn, change, named, later)
+}
+
+// compare judges an instance for which the table does not vouch, by the person whom it named.
+func (s suspects) compare(study, shownIn string, change *catalog.Amendment, named person, later bool) {
+	// Without NewPatient, shown has only the traits that were corrected.
+	shown := person{strings.TrimSpace(change.PatientKey.ID), catalog.TraitsOf(change.PatientAttributes)}
+	renames := change.NewPatient || len(change.PatientAttributes) > 0
+	losesIdentity := func(p person) bool { return renames && p.Known() && !p.resembles(shown) }
+	switch sameID := named.id == shown.id; {
+	case change.NewPatient && sameID && named.resembles(shown): // its sender knew of the correction
+		return
+	case later, !change.NewPatient && !sameID:
+		s.note(shownIn, losesIdentity(named) && named.differs(shown))
+	case change.NewPatient && !named.resembles(shown): // a correct merge or move looks like this too
+		s.note(shownIn, false)
+	}
 	key := [2]string{study, shownIn}
-	first := r.suspects.first[key]
+	first := s.first[key]
+	if named.differs(first) {
+		s.note(shownIn, losesIdentity(named) || losesIdentity(first))
+	}
 	if !first.Known() {
-		r.suspects.first[key] = named
-	}
-	fits := id == change.PatientKey.ID
-	if shown := catalog.TraitsOf(change.PatientAttributes); change.NewPatient {
-		fits = named == shown || named.Alike(shown)
-	}
-	if err != nil || !fits || named.Contradicts(first) {
-		r.suspects.check[shownIn] = true
+		s.first[key] = named
 	}
 }
 
@@ -80,7 +121,7 @@ func (r *run) cameLater(ctx context.Context, in *erasure.ManifestInstance) bool 
 }
 
 // receivedPatient reads the patient whom an instance named on arrival.
-func receivedPatient(ctx context.Context, in *erasure.ManifestInstance, from erasure.Object) (id string, _ catalog.Traits, _ error) {
+func receivedPatient(ctx context.Context, in *erasure.ManifestInstance, from erasure.Object) (person, error) {
 	data, w := io.Pipe()
 	copied := make(chan error)
 	go func() { copied <- w.CloseWithError(from.CopyRange(ctx, w, 0, in.Size)) }() // ends when data is closed
@@ -89,7 +130,7 @@ func receivedPatient(ctx context.Context, in *erasure.ManifestInstance, from era
 	header, err := scanner.Header()
 	data.Close()
 	if <-copied; err != nil {
-		return "", catalog.Traits{}, err
+		return person{}, err
 	}
-	return header.String(dicom.PatientID), catalog.TraitsIn(header), nil
+	return person{strings.TrimSpace(header.String(dicom.PatientID)), catalog.TraitsIn(header)}, nil
 }

@@ -20,20 +20,29 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		return data
 	}
 	anna, boris := encode("A", "ALPHA^ANNA", "19500505"), encode("B", "BETA^BORIS", "19600606")
+	trauma := encode("T7", "TRAUMA^SEVEN", "")
 	moved := &catalog.Amendment{NewPatient: true, PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
 	corrected := &catalog.Amendment{PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
 	for name, test := range map[string]struct {
-		change                               *catalog.Amendment
-		objects                              [][]byte
-		newTable, late, suspect, uncorrected bool
+		change                                         *catalog.Amendment
+		objects                                        [][]byte
+		newTable, late, suspect, conflict, uncorrected bool
 	}{
 		"the same person under another ID": {change: moved, objects: [][]byte{encode("A2", "ALPHA^ANNA", "19500505")}},
 		"a corrected name":                 {change: corrected, objects: [][]byte{encode("A", "OMEGA^ANN", "19500505")}},
 		"another person is renamed":        {change: moved, objects: [][]byte{boris}, suspect: true},
-		"another ID":                       {change: corrected, objects: [][]byte{boris}, suspect: true},
-		"two people under one ID":          {change: corrected, objects: [][]byte{anna, encode("A", "BETA^BORIS", "19600606")}, suspect: true},
+		"another ID":                       {change: corrected, objects: [][]byte{boris}, suspect: true, conflict: true},
+		"two people under one ID":          {change: corrected, objects: [][]byte{anna, encode("A", "BETA^BORIS", "19600606")}, suspect: true, conflict: true},
 		"the table knows the instance":     {change: moved, objects: [][]byte{boris}, newTable: true},
-		"the instance came later":          {change: moved, objects: [][]byte{boris}, newTable: true, late: true, suspect: true},
+		"the instance came later":          {change: moved, objects: [][]byte{boris}, newTable: true, late: true, suspect: true, conflict: true},
+		"a later instance fits":            {change: moved, objects: [][]byte{anna}, newTable: true, late: true},
+		"a later instance shares the ID":   {change: corrected, objects: [][]byte{encode("A", "BETA^BORIS", "19600606")}, newTable: true, late: true, suspect: true, conflict: true},
+		"an emergency patient is merged":   {change: moved, objects: [][]byte{trauma, anna, trauma}, suspect: true},
+		"a merge renames two people":       {change: moved, objects: [][]byte{trauma, boris}, suspect: true, conflict: true},
+		"a later emergency image":          {change: moved, objects: [][]byte{trauma}, newTable: true, late: true, suspect: true},
+		"a later corrected image":          {change: corrected, objects: [][]byte{anna}, newTable: true, late: true, suspect: true},
+		"two merges":                       {change: moved, objects: [][]byte{trauma, encode("A2", "ALPHA^ANNA", "19500505")}, suspect: true},
+		"nobody is renamed":                {change: &catalog.Amendment{PatientKey: moved.PatientKey}, objects: [][]byte{anna, boris}, suspect: true},
 		"a broken header":                  {change: moved, objects: [][]byte{boris[:11]}, newTable: true, uncorrected: true},
 	} {
 		b := newBones(t)
@@ -52,6 +61,9 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		if r.Instances != len(versions) || slices.Contains(r.CheckPatient, "1.2") != test.suspect || slices.Contains(r.Uncorrected, "1.2") != test.uncorrected {
 			t.Errorf("%s: got %d instances, to check %v, uncorrected %v", name, r.Instances, r.CheckPatient, r.Uncorrected)
 		}
+		if slices.Contains(r.PatientConflicts, "1.2") != test.conflict {
+			t.Errorf("%s: got the conflicts %v", name, r.PatientConflicts)
+		}
 	}
 }
 
@@ -66,7 +78,7 @@ func TestTheReportNamesStudiesWhoseMoveIsUnconfirmed(t *testing.T) {
 		move(1, "1.2"), move(2, "1.3"), move(3, "1.3"), // the last one is an answer
 		catalog.Doubt{Study: "1.2", Move: [16]byte{1}, Kind: catalog.QCMove}, catalog.Doubt{Study: "1.3", Move: [16]byte{2}, Kind: catalog.QCMove},
 	}
-	if got := b.rescue(b.dirs...).CheckPatient; !slices.Equal(got, []string{"1.2"}) {
+	if got := b.rescue(b.dirs...); !slices.Equal(got.CheckPatient, []string{"1.2"}) || !slices.Equal(got.PatientConflicts, got.CheckPatient) {
 		t.Errorf("got %v", got)
 	}
 }
