@@ -5,16 +5,19 @@ import (
 
 	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 // Applied waits until the catalog has applied the instances of a study that this node had
 // acknowledged at the call, or until ctx ends. An empty study means all studies. It returns the log
 // index that the local catalog has reached.
 func (q *Queue) Applied(ctx context.Context, study string) uint64 {
-	if last := q.pending.lastOffered(q.cfg.Now(), study); last != nil {
-		select {
-		case <-last:
-		case <-ctx.Done():
+	for _, source := range q.sourcesOf(ctx, study) {
+		if last := q.pending.lastOffered(q.cfg.Now(), source); last != nil {
+			select {
+			case <-last:
+			case <-ctx.Done():
+			}
 		}
 	}
 	return q.catalog.Applied()
@@ -23,7 +26,11 @@ func (q *Queue) Applied(ctx context.Context, study string) uint64 {
 // HeldApplied is Applied for all instances of a study that this node holds and asker does not,
 // second copies included. It does not wait for postponed instances.
 func (q *Queue) HeldApplied(ctx context.Context, study string, asker place.NodeID) uint64 {
-	for _, v := range q.pending.beyond(study, asker) {
+	var held []catalog.VersionID
+	for _, source := range q.sourcesOf(ctx, study) {
+		held = append(held, q.pending.beyond(source, asker)...)
+	}
+	for _, v := range held {
 		for q.pending.isAboutToGo(v) { // a second copy waits on for a while after the receiver's offer was applied
 			if has, _, err := q.catalog.Has(ctx, v); has || err != nil || load.Pause(ctx, OfferEvery) != nil {
 				break
@@ -31,4 +38,18 @@ func (q *Queue) HeldApplied(ctx context.Context, study string, asker place.NodeI
 		}
 	}
 	return q.catalog.Applied()
+}
+
+// sourcesOf returns the UIDs under which the instances of a study can wait. Those of a moved series
+// wait under the study that they name.
+func (q *Queue) sourcesOf(ctx context.Context, study string) []string {
+	if study == "" || q.pending.size() == 0 {
+		return []string{study}
+	}
+	sources, err := catalog.SourcesOf(context.WithoutCancel(ctx), q.catalog.Reader, study)
+	if err != nil {
+		q.cfg.Log.Warn("moves of a study not read; waiting only for its own instances", "err", err)
+		return []string{study}
+	}
+	return sources
 }

@@ -1,10 +1,8 @@
 package backlog
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -100,42 +98,33 @@ func (v *draftView) reader(ctx context.Context, about Subject) (*catalog.Reader,
 	return r, err
 }
 
-// ofSubject returns a reader of the present catalog and the items of a subject. It returns nil if
-// the subject has more than most instances. It also returns nil if other items matter; see moveWaits.
+// ofSubject returns a reader of the present catalog and the items of a subject, with those that
+// moves connect with it. It returns nil if these are more than most instances.
 func (v *draftView) ofSubject(ctx context.Context, about Subject, most int) (*catalog.Reader, error) {
 	waiting := v.pending.snapshot(0) // before the catalog's, as in rebuildOverlay
 	defer waiting.close()
+	present, err := v.catalog.With(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer present.Close()
+	if about.Studies, err = catalog.SourcesOf(ctx, present, about.Studies...); err != nil {
+		return nil, err
+	}
 	items, fits, err := waiting.itemsOf(about, most)
 	if !fits {
 		return nil, err
 	}
-	if waits, err := v.moveWaits(ctx, append(studiesOf(items), about.Studies...)); waits || err != nil {
+	unsettled, err := catalog.UnsettledAround(ctx, present, append(studiesOf(items), about.Studies...), about.Instances)
+	if err != nil {
 		return nil, err
 	}
-	return v.catalog.With(items)
-}
-
-// moveWaits reports whether a move from or into one of studies involves a study that has not
-// reached the catalog yet. Any waiting item of that study may then decide the patient.
-func (v *draftView) moveWaits(ctx context.Context, studies []string) (bool, error) {
-	corrections, err := catalog.CorrectionsNaming(ctx, v.catalog.Reader, catalog.PatientKey{}, studies...)
-	for _, c := range corrections {
-		isMove := c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries
-		if !isMove || c.Undone() || !slices.Contains(studies, c.Study) && !slices.Contains(studies, c.ToUID) {
-			continue
-		}
-		for _, uid := range []string{c.Study, cmp.Or(c.ToUID, c.Study)} {
-			if !v.pending.concerns(AboutStudy(uid)) {
-				continue
-			}
-			if _, err := v.catalog.Claim(ctx, uid); status.IsNotFound(err) {
-				return true, nil
-			} else if err != nil {
-				return false, err
-			}
+	if len(unsettled) > 0 {
+		if items, fits, err = waiting.itemsOf(Subject{Studies: append(unsettled, studiesOf(items)...)}, most); !fits {
+			return nil, err
 		}
 	}
-	return false, err
+	return present.Extend(items)
 }
 
 // extended gives the current draft the new arrivals and returns its reader. It returns nil if there

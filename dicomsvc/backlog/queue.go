@@ -120,13 +120,16 @@ func (q *Queue) WhenApplied(v catalog.VersionID) <-chan struct{} {
 }
 
 // AwaitStudy blocks until the local catalog has applied every instance of a study that was waiting
-// at the call. Its only error is that of ctx.
+// at the call. It also waits for the studies from which series were moved into this one. Its only
+// error is that of ctx.
 func (q *Queue) AwaitStudy(ctx context.Context, study string) error {
-	for _, applied := range q.pending.ofStudy(study) {
-		select {
-		case <-applied:
-		case <-ctx.Done():
-			return ctx.Err()
+	for _, source := range q.sourcesOf(ctx, study) {
+		for _, applied := range q.pending.ofStudy(source) {
+			select {
+			case <-applied:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 		}
 	}
 	return nil

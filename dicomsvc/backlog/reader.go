@@ -51,14 +51,41 @@ func (q *Queue) Reader() (r *catalog.Reader, done func(), err error) {
 	return c.use(c.current)
 }
 
-// ReaderOf returns a reader that has everything this node knows about a subject. If nothing of the
-// subject waits, that is the plain catalog, which costs nothing. The caller calls done after its
-// last read. The error is ErrUnavailable if the items on disk cannot be read.
+// ReaderOf returns a reader that has everything this node knows about a subject. If no waiting item
+// affects the subject, that is the plain catalog. The caller calls done after its last read. If the
+// items on disk cannot be read, the error is ErrUnavailable.
 func (q *Queue) ReaderOf(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
-	if !q.pending.concerns(about) {
+	waits, err := q.affects(ctx, about)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !waits {
 		return q.catalog.Reader, func() {}, nil
 	}
 	return q.ReaderFor(ctx, about)
+}
+
+// affects reports whether a waiting item can change what a read of a subject returns.
+func (q *Queue) affects(ctx context.Context, about Subject) (bool, error) {
+	if waits := q.pending.concerns(about); waits || q.pending.size() == 0 {
+		return waits, nil
+	}
+	if len(about.Instances) == 0 {
+		sources, err := catalog.SourcesOf(ctx, q.catalog.Reader, about.Studies...)
+		return q.pending.concerns(Subject{Studies: sources}), err
+	}
+	for _, uid := range about.Studies {
+		if !q.pending.concerns(AboutStudy(uid)) {
+			continue
+		}
+		if study, err := q.catalog.Study(ctx, uid); err != nil && !status.IsNotFound(err) {
+			return false, err
+		} else if err != nil || study.Instances == 0 {
+			return true, nil
+		}
+	}
+	unsettled, err := catalog.UnsettledAround(ctx, q.catalog.Reader, nil, about.Instances)
+	return q.pending.concerns(Subject{Studies: unsettled}), err
 }
 
 // SnapshotOf is ReaderOf for several reads that must see the same state of the catalog.

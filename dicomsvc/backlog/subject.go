@@ -7,7 +7,8 @@ import (
 	"osteon/raft/catalog"
 )
 
-// A Subject says what a read is about: the listed instances, or else the listed studies.
+// A Subject says what a read is about: the listed instances, or else the listed studies. If it
+// lists both, the read also learns whether the studies exist, and whose they are.
 type Subject struct {
 	Studies, Instances []string
 	// Outline means that the read needs only the existence and the patient of each study. Such a
@@ -48,6 +49,7 @@ func (p *pendingSnapshot) itemsOf(about Subject, most int) (items []catalog.AddI
 	if err != nil || len(uids) > most {
 		return nil, false, err
 	}
+	err = p.addFirstOf(about.Studies, uids)
 	for known := 0; known < len(uids) && err == nil; {
 		known = len(uids)
 		if items, err = p.itemsUnder(uids); err == nil {

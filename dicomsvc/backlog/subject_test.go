@@ -1,19 +1,70 @@
 package backlog
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
+// readQueue is a Queue that only answers reads.
+type readQueue struct {
+	*Queue
+	t *testing.T
+}
+
+func newReadQueue(t *testing.T, edition string, inMemory int) readQueue {
+	cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: func(string, ...[]byte) [32]byte { return [32]byte{} }})
+	q := readQueue{&Queue{catalog: cat, cfg: Config{Now: time.Now}}, t}
+	q.check(err)
+	q.pending.init()
+	q.pending.overflow.init(cat.NewQueue, slog.New(slog.DiscardHandler))
+	q.pending.itemsMax = inMemory
+	q.drafts.init(&q.pending, cat, time.Now)
+	t.Cleanup(func() {
+		q.drafts.close()
+		q.overlay.close()
+		q.pending.close()
+		cat.Close()
+	})
+	q.apply(catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte(edition)})
+	return q
+}
+
+func (q readQueue) check(err error) {
+	q.t.Helper()
+	if err != nil {
+		q.t.Fatal(err)
+	}
+}
+
+func (q readQueue) apply(commands ...catalog.Command) {
+	for _, c := range commands {
+		entry, err := catalog.Encode(catalog.Batch{Time: time.Now(), Commands: []catalog.Command{c}})
+		q.check(err)
+		q.catalog.Apply([]ring.Entry{{Index: q.catalog.Applied() + 1, Term: 1, Data: entry}})
+	}
+}
+
+func (q readQueue) read(about Subject) *catalog.Reader {
+	r, done, err := q.ReaderOf(q.t.Context(), about)
+	q.check(err)
+	q.t.Cleanup(done)
+	return r
+}
+
+var carriedMove = catalog.CarryCorrection{Record: catalog.CorrectionRecord{Correction: catalog.Correction{
+	ID: [16]byte{1}, Kind: catalog.MoveStudy, Study: "0", To: catalog.PatientKey{ID: "C"}, Why: "test",
+}}}
+
 func TestAReadOfOneWaitingInstanceKnowsThePatientOfItsStudy(t *testing.T) {
-	move := catalog.CarryCorrection{Record: catalog.CorrectionRecord{Correction: catalog.Correction{
-		ID: [16]byte{1}, Kind: catalog.MoveStudy, Study: "0", To: catalog.PatientKey{ID: "C"}, Why: "test",
-	}}}
 	for name, test := range map[string]struct {
 		inMemory int
 		before   []catalog.Command
@@ -22,41 +73,114 @@ func TestAReadOfOneWaitingInstanceKnowsThePatientOfItsStudy(t *testing.T) {
 	}{
 		"all on disk":     {0, nil, "A", 2},
 		"first in memory": {1, nil, "A", 2},
-		"moved":           {0, []catalog.Command{move}, "C", 3},
+		"moved":           {0, []catalog.Command{carriedMove}, "C", 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			check := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
-			cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: func(string, ...[]byte) [32]byte { return [32]byte{} }})
-			check(err)
-			defer cat.Close()
-			edition := catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte("6")}
-			entry, err := catalog.Encode(catalog.Batch{Time: time.Now(), Commands: append([]catalog.Command{edition}, test.before...)})
-			check(err)
-			cat.Apply([]ring.Entry{{Index: 1, Term: 1, Data: entry}})
-
-			var view draftView
-			view.init(overflowingSet(t, test.inMemory), cat, time.Now)
-			defer view.close()
+			q := newReadQueue(t, "6", test.inMemory)
+			q.apply(test.before...)
 			var item catalog.AddItem
 			for i, patient := range []string{"A", "B", "B"} {
 				item = numberedItem(3 * i)
 				item.PatientKey.ID = patient
-				view.pending.add(item, time.Time{})
+				q.pending.add(item, time.Time{})
 			}
-			r, err := view.reader(t.Context(), Subject{Instances: []string{item.SOPInstanceUID}})
-			check(err)
-			defer r.Close()
+			r := q.read(Subject{Instances: []string{item.SOPInstanceUID}})
 			claim, err := r.Claim(t.Context(), item.StudyInstanceUID)
-			check(err)
+			q.check(err)
 			study, err := r.Study(t.Context(), item.StudyInstanceUID)
-			if check(err); claim.Patient.ID != test.want || study.Instances != test.seen {
+			if q.check(err); claim.Patient.ID != test.want || study.Instances != test.seen {
 				t.Errorf("the study is %q's, judged by %d instances", claim.Patient.ID, study.Instances)
 			}
 		})
+	}
+}
+
+func TestAStudyShowsTheWaitingInstancesOfASeriesThatWasMovedIntoIt(t *testing.T) {
+	for _, edition := range []string{"5", "6"} {
+		for inMemory := range 2 {
+			for _, path := range [][]string{{"0", "7"}, {"0", "8", "7"}} {
+				t.Run(fmt.Sprint(edition, inMemory, path), func(t *testing.T) {
+					q := newReadQueue(t, edition, inMemory)
+					q.apply(catalog.Add{Items: []catalog.AddItem{numberedItem(0)}})
+					for i, to := range path[1:] {
+						move := catalog.Correction{ID: [16]byte{1, byte(i)}, Kind: catalog.MoveSeries, Study: path[i], ToUID: to, To: catalog.PatientKey{ID: "C"}, Why: "test"}
+						if to == "7" { // an earlier move takes the whole study
+							move.Series = "0"
+						}
+						q.apply(catalog.Correct{Correction: move})
+					}
+					q.pending.add(numberedItem(6), time.Time{})
+					study, err := q.read(AboutStudy("7")).Study(t.Context(), "7")
+					if q.check(err); study.Instances != 2 {
+						t.Errorf("the study shows %d instances", study.Instances)
+					}
+					ended, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+					defer cancel()
+					if q.AwaitStudy(ended, "7") == nil {
+						t.Error("AwaitStudy did not wait for the instance")
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestAReadOfANewInstanceKnowsThePatientOfItsWaitingStudy(t *testing.T) {
+	for _, edition := range []string{"5", "6"} {
+		for inMemory := range 2 {
+			for want, before := range map[string][]catalog.Command{"A": nil, "C": {carriedMove}} {
+				q, item := newReadQueue(t, edition, inMemory), numberedItem(0)
+				q.apply(before...)
+				item.PatientKey.ID = "A"
+				q.pending.add(item, time.Time{})
+				r := q.read(Subject{Studies: []string{"0"}, Instances: []string{"9"}})
+				if claim, err := r.Claim(t.Context(), "0"); err != nil || claim.Patient.ID != want {
+					t.Errorf("edition %s, %d in memory: got %q, %v; want %s", edition, inMemory, claim.Patient.ID, err, want)
+				}
+			}
+		}
+	}
+}
+
+func TestAnotherNodeWaitsForTheInstancesOfAMovedSeries(t *testing.T) {
+	q := newReadQueue(t, "6", 1)
+	move := catalog.Correction{ID: [16]byte{1}, Kind: catalog.MoveSeries, Study: "0", ToUID: "7", To: catalog.PatientKey{ID: "C"}, Why: "test"}
+	q.apply(catalog.Add{Items: []catalog.AddItem{numberedItem(0)}}, catalog.Correct{Correction: move})
+	q.pending.add(numberedItem(6), time.Time{})
+	for name, wait := range map[string]func(context.Context){
+		"Applied":     func(ctx context.Context) { q.Applied(ctx, "7") },
+		"HeldApplied": func(ctx context.Context) { q.HeldApplied(ctx, "7", place.NodeID{2}) },
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		if wait(ctx); ctx.Err() == nil {
+			t.Errorf("%s did not wait", name)
+		}
+		cancel()
+	}
+}
+
+func TestAReadOfOneInstanceKnowsTheMoveQuestionThatAWaitingOneOpens(t *testing.T) {
+	itemOf := func(n int, study, patient string) catalog.AddItem {
+		item := numberedItem(n)
+		item.SOPInstanceUID, item.SeriesInstanceUID = fmt.Sprint(n), study
+		item.StudyInstanceUID, item.PatientKey.ID = study, patient
+		return item
+	}
+	for _, inMemory := range []int{0, 10} {
+		q := newReadQueue(t, "6", inMemory)
+		q.apply(carriedMove, catalog.Add{Items: []catalog.AddItem{itemOf(1, "0", "C"), itemOf(2, "1", "C")}},
+			catalog.Correct{Correction: catalog.Correction{ID: [16]byte{2}, Kind: catalog.MoveSeries, Study: "1", ToUID: "0", Why: "test"}})
+		for _, item := range []catalog.AddItem{itemOf(3, "0", "C"), itemOf(4, "0", ""), itemOf(5, "0", "C"), itemOf(6, "1", "C")} {
+			q.pending.add(item, time.Time{})
+		}
+		for _, uid := range []string{"1", "2", "5", "6"} {
+			shown, err := q.read(Subject{Instances: []string{uid}}).ServedAs(t.Context(), uid)
+			if q.check(err); !shown.Whose.Unconfirmed {
+				t.Errorf("instance %s with %d in memory: got %+v", uid, inMemory, shown.Whose)
+			}
+		}
+		if q.drafts.current != nil {
+			t.Error("the reads went through the whole backlog")
+		}
 	}
 }

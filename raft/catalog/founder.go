@@ -156,7 +156,7 @@ func (s *state) movesNaming(uid string) ([]*CorrectionRecord, error) {
 		return nil, err
 	}
 	list, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, uid))
-	return slices.DeleteFunc(list, func(r *CorrectionRecord) bool { return r.Undone() || !slices.Contains(r.movedStudies(), uid) }), err
+	return keepMovesOf(uid, list), err
 }
 
 // newStudy creates the row of a study. first describes the instance or the move that begins it.

@@ -1,0 +1,120 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+)
+
+// SourcesOf returns the UIDs under which the instances of some studies can arrive. These are the
+// studies themselves, and those from which a move brings series. Before EditionIdentity it misses
+// a move that has no catalogued instance, because corrections have no index then.
+func SourcesOf(ctx context.Context, r *Reader, studies ...string) ([]string, error) {
+	sources := slices.Clone(studies)
+	err := r.read(ctx, func(v *view) error {
+		if corrected, err := v.corrected(); !corrected || err != nil {
+			return err
+		}
+		indexed, err := getter(v.get).reached(EditionIdentity)
+		for _, uid := range studies {
+			if indexed {
+				moves, failed := v.movesNaming(uid)
+				for _, move := range moves {
+					sources = append(sources, move.movedStudies()[0])
+				}
+				err = firstError(err, failed)
+			} else {
+				shown, failed := v.movedInto(uid, "")
+				for _, series := range shown {
+					sources = append(sources, series.study)
+				}
+				err = firstError(err, failed)
+			}
+		}
+		return err
+	})
+	slices.Sort(sources)
+	return slices.Compact(sources), err
+}
+
+// UnsettledAround returns the studies whose new instances can decide the patient of some studies
+// and served instances, or open a question QCMove about them. These are all studies that moves
+// connect with them. It returns none unless one of those is absent or has unconfirmed moves.
+func UnsettledAround(ctx context.Context, r *Reader, studies, instances []string) (found []string, err error) {
+	err = r.read(ctx, func(v *view) error {
+		if corrected, err := v.corrected(); !corrected || err != nil {
+			return err
+		}
+		more, err := v.questionableStudies(instances)
+		if err != nil {
+			return err
+		}
+		connected, err := v.connectedByMoves(append(more, studies...))
+		for _, uid := range connected {
+			row, err1 := v.studyRow(uid)
+			unconfirmed, err2 := v.get(keyUnconfirmed(uid))
+			if err := firstError(err1, err2); row == nil || unconfirmed != nil || err != nil {
+				found = connected
+				return err
+			}
+		}
+		return err
+	})
+	return found, err
+}
+
+// questionableStudies returns the studies that some served instances name. It returns none if
+// tableFounder is empty, because no question QCMove can open then.
+func (v *view) questionableStudies(instances []string) (studies []string, _ error) {
+	c, err := v.scanPrefix(keyOf(tableFounder))
+	if err != nil {
+		return nil, err
+	}
+	defer c.close()
+	if !c.next() {
+		return nil, c.err
+	}
+	for _, uid := range instances {
+		if l, err := v.served(uid); err != nil {
+			return nil, err
+		} else if l != nil {
+			studies = append(studies, l.Instance.StudyInstanceUID)
+		}
+	}
+	return studies, nil
+}
+
+// connectedByMoves returns the studies that chains of moves in force reach from some studies. It
+// leaves out a study that no move names.
+func (v *view) connectedByMoves(studies []string) (connected []string, _ error) {
+	seen := map[string]bool{}
+	for left := slices.Clone(studies); len(left) > 0; left = left[1:] {
+		uid := left[0]
+		if seen[uid] {
+			continue
+		}
+		seen[uid] = true
+		moves, err := v.movesNaming(uid)
+		if err != nil {
+			return nil, err
+		}
+		for _, move := range moves {
+			left = append(left, move.movedStudies()...)
+		}
+		if len(moves) > 0 {
+			connected = append(connected, uid)
+		}
+	}
+	return connected, nil
+}
+
+// movesNaming returns the moves in force that name a study. Before EditionIdentity it has to read
+// all corrections.
+func (v *view) movesNaming(uid string) ([]*CorrectionRecord, error) {
+	list, err := v.correctionsIn(keyCorrectionsOf(correctionsOfStudy, uid))
+	return keepMovesOf(uid, list), err
+}
+
+// keepMovesOf removes from list all but the moves in force that name a study.
+func keepMovesOf(uid string, list []*CorrectionRecord) []*CorrectionRecord {
+	return slices.DeleteFunc(list, func(r *CorrectionRecord) bool { return r.Undone() || !slices.Contains(r.movedStudies(), uid) })
+}
