@@ -20,7 +20,7 @@ func (s *scenario) restoreFromTheCopy(req node.RestoreRequest) {
 	a := s.node("a1")
 	time.Sleep(time.Minute) // for the backup
 	a.Kill()
-	a.Disk.Watch(nil)
+	s.refuse()
 	s.ring.must(a.Disk.Mount().RemoveAll("/osteon"))
 	a.RestoreInPlace(req)
 }
@@ -82,6 +82,7 @@ func TestARestoreSaysWhyItCannotTakeTheEarlierPack(t *testing.T) {
 					flip = func() { s.ring.must(flipBit(a.Disk.Mount(), s.filesIn("a1", "/shards")[0], 8*5000)) }
 				}
 				time.Sleep(2 * time.Minute)
+				synctest.Wait()
 				flip()
 				s.stopCopying()
 				dense := s.awaitDense(objects[0].study)

@@ -23,10 +23,10 @@ func (s *scenario) refuse(folders ...string) {
 	})
 }
 
-// stopMending also refuses the shards of the copy. Otherwise the node may write a bad one again.
+// stopMending also refuses the shards of the copy. Otherwise the node may repair a damaged one.
 func (s *scenario) stopMending() { s.refuse(append([]string{"/shards/"}, s.refused...)...) }
 
-// damage spoils a shard in the copy until the test calls flip.
+// damage spoils a shard in the copy until the test calls flip. It also calls stopMending.
 func (s *scenario) damage(path string) {
 	synctest.Wait() // so that no check of the copy runs between the next two steps
 	s.flip(path)
@@ -77,7 +77,6 @@ func TestAnEarlierPackWithoutAKeyDoesNotHoldUpARestore(t *testing.T) {
 		s.awaitCopied(2)
 		s.beginEpoch()
 		s.awaitOldestEpoch(2)
-		s.refuse("/shards/")
 		s.dropFromCopy(s.newInCopy(old))
 		s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 		s.wantError(s.finishRestore(false), "cannot be read whole: 1")
