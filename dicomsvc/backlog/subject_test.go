@@ -142,6 +142,26 @@ func TestAReadOfANewInstanceKnowsThePatientOfItsWaitingStudy(t *testing.T) {
 	}
 }
 
+func TestAMoveWithoutACataloguedInstanceBringsAWaitingOne(t *testing.T) {
+	for _, edition := range []string{"5", "6"} {
+		q := newReadQueue(t, edition, 1)
+		q.apply(catalog.Add{Items: []catalog.AddItem{numberedItem(0)}})
+		move := catalog.Correction{ID: [16]byte{2}, Kind: catalog.MoveSeries, Study: "0", ToUID: "7", To: catalog.PatientKey{ID: "C"}, Why: "test"}
+		q.apply(catalog.Correct{Correction: move})
+		record, err := q.catalog.Correction(t.Context(), move.ID)
+		q.check(err)
+
+		restored := newReadQueue(t, edition, 1)
+		restored.pending.add(numberedItem(0), time.Time{})
+		for i, c := range []catalog.Command{carriedMove, catalog.CarryCorrection{Record: *record}, catalog.UndoCorrection{ID: move.ID, Why: "test"}} {
+			restored.apply(c)
+			if _, err := restored.read(AboutStudy("7")).Study(t.Context(), "7"); (err == nil) != (i == 1) {
+				t.Errorf("edition %s, step %d: got %v", edition, i, err)
+			}
+		}
+	}
+}
+
 func TestAnotherNodeWaitsForTheInstancesOfAMovedSeries(t *testing.T) {
 	q := newReadQueue(t, "6", 1)
 	move := catalog.Correction{ID: [16]byte{1}, Kind: catalog.MoveSeries, Study: "0", ToUID: "7", To: catalog.PatientKey{ID: "C"}, Why: "test"}

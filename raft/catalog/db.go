@@ -33,6 +33,8 @@ type database struct {
 	mu       sync.Mutex
 	users    int
 	obsolete bool
+
+	moves moveIndex
 }
 
 // pebbleOptions returns the options of every database; the caller unrefs the cache.

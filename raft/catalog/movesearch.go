@@ -3,34 +3,27 @@ package catalog
 import (
 	"context"
 	"slices"
+	"sync"
 )
 
 // SourcesOf returns the UIDs under which the instances of some studies can arrive. These are the
-// studies themselves, and those from which a move brings series. Before EditionIdentity it misses
-// a move that has no catalogued instance, because corrections have no index then.
+// studies themselves, and those from which a move brings series.
 func SourcesOf(ctx context.Context, r *Reader, studies ...string) ([]string, error) {
 	sources := slices.Clone(studies)
 	err := r.read(ctx, func(v *view) error {
 		if corrected, err := v.corrected(); !corrected || err != nil {
 			return err
 		}
-		indexed, err := getter(v.get).reached(EditionIdentity)
 		for _, uid := range studies {
-			if indexed {
-				moves, failed := v.movesNaming(uid)
-				for _, move := range moves {
-					sources = append(sources, move.movedStudies()[0])
-				}
-				err = firstError(err, failed)
-			} else {
-				shown, failed := v.movedInto(uid, "")
-				for _, series := range shown {
-					sources = append(sources, series.study)
-				}
-				err = firstError(err, failed)
+			moves, err := v.movesNaming(uid)
+			if err != nil {
+				return err
+			}
+			for _, move := range moves {
+				sources = append(sources, move.movedStudies()[0])
 			}
 		}
-		return err
+		return nil
 	})
 	slices.Sort(sources)
 	return slices.Compact(sources), err
@@ -107,11 +100,58 @@ func (v *view) connectedByMoves(studies []string) (connected []string, _ error) 
 	return connected, nil
 }
 
-// movesNaming returns the moves in force that name a study. Before EditionIdentity it has to read
-// all corrections.
-func (v *view) movesNaming(uid string) ([]*CorrectionRecord, error) {
-	list, err := v.correctionsIn(keyCorrectionsOf(correctionsOfStudy, uid))
+// movesNaming returns the moves in force that name a study.
+func (v *view) movesNaming(uid string) (list []*CorrectionRecord, _ error) {
+	indexed, err := getter(v.get).reached(EditionIdentity)
+	if err != nil {
+		return nil, err
+	}
+	if indexed {
+		list, err = v.correctionsIn(keyCorrectionsOf(correctionsOfStudy, uid))
+		return keepMovesOf(uid, list), err
+	}
+	ids, err := v.shared.db.moves.naming(v, uid)
+	for _, id := range ids {
+		if r, err := v.rulings().record(id); err != nil {
+			return nil, err
+		} else if r != nil { // nil if the move is newer than v
+			list = append(list, r)
+		}
+	}
 	return keepMovesOf(uid, list), err
+}
+
+// A moveIndex finds moves before EditionIdentity, when the catalog has no index of corrections. It
+// reads all corrections again after a new one was made.
+type moveIndex struct {
+	mu      sync.Mutex
+	last    uint64 // metaCorrections when byStudy was built
+	byStudy map[string][][16]byte
+}
+
+// naming returns the IDs of the moves that name a study. Some may be undone, or newer than v.
+func (x *moveIndex) naming(v *view, study string) ([][16]byte, error) {
+	last, err := v.counter(metaCorrections)
+	if err != nil {
+		return nil, err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if last > x.last {
+		byStudy, all := map[string][][16]byte{}, keyOf(tableCorrection)
+		err := v.walk(all, after(all), func(_, row []byte) (bool, error) {
+			r, err := decodeCorrectionRow(row)
+			for _, uid := range r.movedStudies() {
+				byStudy[uid] = append(byStudy[uid], r.ID)
+			}
+			return true, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		x.last, x.byStudy = last, byStudy
+	}
+	return x.byStudy[study], nil
 }
 
 // keepMovesOf removes from list all but the moves in force that name a study.
