@@ -52,6 +52,7 @@ type world struct {
 	follow func(context.Context, *dicom.Dataset) error
 
 	applying sync.Mutex
+	overtake atomic.Pointer[func()] // runs once, before the next proposal
 
 	mu       sync.Mutex
 	ris      inbox.Sender
@@ -90,6 +91,9 @@ func inEdition(t *testing.T, edition func() int, test func(*world)) {
 }
 
 func (w *world) Propose(_ context.Context, data []byte) (uint64, []byte, error) {
+	if first := w.overtake.Swap(nil); first != nil {
+		(*first)()
+	}
 	w.applying.Lock()
 	defer w.applying.Unlock()
 	index := w.cat.Applied() + 1
@@ -438,6 +442,7 @@ func TestErrorIsListedSkippedAndRetriedOnRequest(t *testing.T) {
 
 func TestRejectionHoldsTheQueueButNotForever(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.expect(tick, "OBR-18") // the first step ends any backoff
 		w.set(func() { w.answer = refusing("AR", "A1") })
 		w.studies(1, 2)
 		w.expect(10*time.Second, "OBR-18", "A1", "A1")
@@ -558,5 +563,57 @@ func TestFinalizingDoesNotMoveWhatAnotherNodeJustSent(t *testing.T) {
 		w.set(func() { w.down = false })
 		w.start()
 		w.expect(time.Minute, "OBR-18", "A2")
+	})
+}
+
+// The move after an upgrade changes the task that holds the count, and so does a retry.
+func TestAMessageCountsAlthoughItsTaskChangesMeanwhile(t *testing.T) {
+	inEdition(t, func() int { return 6 }, func(w *world) {
+		changeTask := func() {
+			task, err := w.cat.Errand(w.t.Context(), w.box.receivers()[0].task())
+			if task.Turn++; err == nil { // if the collector proposes first, this change may lose
+				_, _, err = w.cat.Do(w.t.Context(), admin, catalog.PutErrand{Errand: task})
+			}
+			if err != nil {
+				w.t.Error(err)
+			}
+		}
+		w.set(func() {
+			w.answer = func(m *hl7.Message) []string {
+				w.overtake.Store(&changeTask)
+				return []string{"MSA|AA|" + m.ControlID()}
+			}
+		})
+		w.studies(1, 2)
+		w.expect(time.Minute, "OBR-18", "A1", "A2")
+		if q := w.queue(admin); q.Sent != 2 || q.Waiting != 0 {
+			w.t.Errorf("queue %+v", q)
+		}
+	})
+}
+
+func TestFinalizingDuringAStepKeepsTheOrder(t *testing.T) {
+	var finalized atomic.Int32
+	inEdition(t, func() int { return 5 + int(finalized.Load()) }, func(w *world) {
+		w.set(func() { w.down = true })
+		w.studies(1)
+		w.expect(3*tick, "OBR-18")
+		w.stop()
+		finalized.Store(1)
+
+		ctx, ris := w.t.Context(), w.box.receivers()[0]
+		event := record{Receiver: ris.id, Kind: Images, Number: 99, At: time.Now(), Study: "1.2.1"}
+		event.key = event.eventKey()
+		if err := w.box.enqueue(ctx, ris, news{events: []record{event}}); err != nil {
+			w.t.Fatal(err)
+		}
+		if ahead, err := w.box.appendEntries(ctx, nil, ris, queue.ShelfQueued); len(ahead) > 0 || err != nil {
+			w.t.Errorf("the new event does not wait for the old one: %v", err)
+		}
+		w.set(func() { w.down = false })
+		w.start()
+		if got := w.expect(time.Minute, "OBR-18", "A1", "A1"); got[1].ControlID() != event.controlID() {
+			w.t.Error("the new event came first")
+		}
 	})
 }

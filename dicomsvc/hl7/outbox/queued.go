@@ -40,7 +40,12 @@ func eventOf(e queue.Entry) record {
 }
 
 func (o *Outbox) enqueue(ctx context.Context, r receiver, found news) error {
-	if !o.queue.TakesAll() {
+	older, err := o.shelved(ctx, r, 1)
+	if err != nil {
+		return err
+	}
+	// If the upgrade was finalized during this step, the new events must still follow the old ones.
+	if !o.queue.TakesAll() || len(older) > 0 || o.tasks.IsRunning(r.task()) {
 		return o.shelve(ctx, r, found)
 	}
 	var entries []queue.Entry
@@ -50,7 +55,7 @@ func (o *Outbox) enqueue(ctx context.Context, r receiver, found news) error {
 	for _, event := range found.events {
 		entries = append(entries, event.entry(r))
 	}
-	_, err := o.queue.Add(ctx, entries...)
+	_, err = o.queue.Add(ctx, entries...)
 	return err
 }
 
@@ -74,13 +79,9 @@ func (o *Outbox) deliver(ctx context.Context, a *queue.Attempt) error {
 	if i < 0 {
 		return errNothing
 	}
-	count, err := o.cfg.Catalog.Errand(ctx, receivers[i].task())
-	if err != nil {
-		return err
-	}
 	b := batch{Outbox: o, to: receivers[i]}
 	b.line, _ = a.Line.(*line)
-	err = b.send(ctx, eventOf(a.Entry))
+	err := b.send(ctx, eventOf(a.Entry))
 	if a.Line = nil; b.line != nil {
 		a.Line = b.line
 	}
@@ -95,8 +96,11 @@ func (o *Outbox) deliver(ctx context.Context, a *queue.Attempt) error {
 	case b.sent == 0:
 		return cmp.Or(err, errNothing)
 	}
-	count = catalog.Errand{Name: count.Name, Turn: count.Turn + 1, Node: o.cfg.Ring.Self(), Done: count.Done + 1}
-	a.Also = []rec.Change{rec.Command(catalog.PutErrand{Errand: count})}
+	a.Also = func(ctx context.Context) (rec.Change, error) {
+		count, err := o.cfg.Catalog.Errand(ctx, b.to.task())
+		count = catalog.Errand{Name: count.Name, Turn: count.Turn + 1, Node: o.cfg.Ring.Self(), Done: count.Done + 1}
+		return rec.Command(catalog.PutErrand{Errand: count}), err
+	}
 	return nil
 }
 

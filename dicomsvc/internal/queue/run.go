@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/internal/record"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 const (
@@ -48,8 +49,9 @@ type Attempt struct {
 	Line Line
 	// Deliver sets Reached if the destination answered. That ends the pause of the lane.
 	Reached bool
-	// Also holds changes that Deliver wants committed together with the result.
-	Also []record.Change
+	// Deliver may set Also to commit a change together with the result. If that change loses a race,
+	// the queue calls Also again.
+	Also func(context.Context) (record.Change, error)
 
 	q        *Queue
 	mu       sync.Mutex
@@ -338,18 +340,38 @@ func (a *Attempt) holds(e *Entry) (bool, error) {
 	return e.State == Sending, nil
 }
 
-// conclude records the result of the attempt.
+// conclude records the result of the attempt. Each of its changes can lose a race on its own.
 func (a *Attempt) conclude(ctx context.Context, failure error) error {
+	concluded := false
 	return record.Retry(func() error {
-		e, err := a.q.Get(ctx, a.Entry.ID)
-		if err != nil {
-			return fmt.Errorf("record an attempt: %w", err)
+		var changes []record.Change
+		if a.Also != nil {
+			change, err := a.Also(ctx)
+			if err != nil {
+				return fmt.Errorf("record an attempt: %w", err)
+			}
+			changes = append(changes, change)
 		}
-		if open, err := a.holds(&e); !open {
+		if !concluded {
+			e, err := a.q.Get(ctx, a.Entry.ID)
+			if err != nil {
+				return fmt.Errorf("record an attempt: %w", err)
+			}
+			if open, err := a.holds(&e); !open {
+				return err
+			}
+			a.finish(&e, failure)
+			changes = append(changes, entries.Put(e))
+		}
+		won, err := a.q.Ring.Records().Try(ctx, a.q.Ring.AsNode(), changes...)
+		if err != nil || !slices.Contains(won, false) {
 			return err
 		}
-		a.finish(&e, failure)
-		return a.q.Ring.Records().Commit(ctx, a.q.Ring.AsNode(), append(slices.Clone(a.Also), entries.Put(e))...)
+		if won[0] {
+			a.Also = nil
+		}
+		concluded = concluded || won[len(won)-1]
+		return fmt.Errorf("record an attempt: %w", catalog.ErrRaced)
 	})
 }
 
