@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
@@ -21,10 +22,11 @@ type suspects struct {
 	lastMove    map[string][16]byte
 	check       map[string]bool // true for a conflict
 	uncorrected map[string]bool
+	renamed     renamings
 }
 
 func newSuspects() suspects {
-	return suspects{map[[2]string]person{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}}
+	return suspects{map[[2]string]person{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}, newRenamings()}
 }
 
 // A person is the patient whom an instance or a correction names.
@@ -48,6 +50,7 @@ func (s suspects) note(study string, conflict bool) { s.check[study] = s.check[s
 func (s suspects) decided(c catalog.Command) {
 	switch c := c.(type) {
 	case catalog.CarryCorrection:
+		s.renamed.decided(c.Record)
 		if c.Record.Kind == catalog.MoveStudy {
 			s.lastMove[c.Record.Study] = c.Record.ID
 		}
@@ -59,6 +62,9 @@ func (s suspects) decided(c catalog.Command) {
 }
 
 func (s suspects) report(r *Report) {
+	for _, study := range s.renamed.unexplained() {
+		s.note(study, true)
+	}
 	r.CheckPatient, r.Uncorrected = slices.Sorted(maps.Keys(s.check)), slices.Sorted(maps.Keys(s.uncorrected))
 	r.PatientConflicts = slices.DeleteFunc(slices.Clone(r.CheckPatient), func(study string) bool { return !s.check[study] })
 }
@@ -82,11 +88,11 @@ func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog
 		s.note(shownIn, false)
 		return
 	}
-	s.compare(study, shownIn, change, named, later)
+	s.compare(study, shownIn, change, named, in.Provenance.At, later)
 }
 
 // compare judges an instance for which the table does not vouch, by the person whom it named.
-func (s suspects) compare(study, shownIn string, change *catalog.Amendment, named person, later bool) {
+func (s suspects) compare(study, shownIn string, change *catalog.Amendment, named person, arrived time.Time, later bool) {
 	// Without NewPatient, shown has only the traits that were corrected.
 	shown := person{strings.TrimSpace(change.PatientKey.ID), catalog.TraitsOf(change.PatientAttributes)}
 	renames := change.NewPatient || len(change.PatientAttributes) > 0
@@ -98,6 +104,9 @@ func (s suspects) compare(study, shownIn string, change *catalog.Amendment, name
 		s.note(shownIn, losesIdentity(named) && named.differs(shown))
 	case change.NewPatient && !named.resembles(shown): // a correct merge or move looks like this too
 		s.note(shownIn, false)
+		if named.Known() && named.differs(shown) {
+			s.renamed.add(renaming{study, shownIn, named.id, shown.id}, arrived)
+		}
 	}
 	key := [2]string{study, shownIn}
 	first := s.first[key]

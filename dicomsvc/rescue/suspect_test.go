@@ -23,14 +23,25 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 	trauma := encode("T7", "TRAUMA^SEVEN", "")
 	moved := &catalog.Amendment{NewPatient: true, PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
 	corrected := &catalog.Amendment{PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
+	type decisions = []catalog.Correction
+	merge := func(from, to string) catalog.Correction {
+		return catalog.Correction{Kind: catalog.MergePatient, Patient: catalog.PatientKey{ID: from}, To: catalog.PatientKey{ID: to}}
+	}
+	move := decisions{{Kind: catalog.MoveStudy, Study: "1.2", To: moved.PatientKey}}
 	for name, test := range map[string]struct {
 		change                                         *catalog.Amendment
 		objects                                        [][]byte
+		before, after                                  decisions // the first object arrived; the others arrive after all
 		newTable, late, suspect, conflict, uncorrected bool
 	}{
 		"the same person under another ID": {change: moved, objects: [][]byte{encode("A2", "ALPHA^ANNA", "19500505")}},
 		"a corrected name":                 {change: corrected, objects: [][]byte{encode("A", "OMEGA^ANN", "19500505")}},
-		"another person is renamed":        {change: moved, objects: [][]byte{boris}, suspect: true},
+		"the renamed person was merged":    {change: moved, objects: [][]byte{boris}, before: decisions{merge("B", "C"), merge("C", "A")}, suspect: true},
+		"somebody else was merged":         {change: moved, objects: [][]byte{boris}, after: decisions{merge("C", "A")}, suspect: true, conflict: true},
+		"the merges lead elsewhere":        {change: moved, objects: [][]byte{boris}, after: decisions{merge("B", "C"), merge("C", "B")}, suspect: true, conflict: true},
+		"the person's study was moved":     {change: moved, objects: [][]byte{boris, boris}, after: move, suspect: true},
+		"the person came after the move":   {change: moved, objects: [][]byte{boris}, before: move, suspect: true, conflict: true},
+		"a person without an ID came":      {change: moved, objects: [][]byte{encode("", "BETA^BORIS", "19600606")}, before: move, suspect: true, conflict: true},
 		"another ID":                       {change: corrected, objects: [][]byte{boris}, suspect: true, conflict: true},
 		"two people under one ID":          {change: corrected, objects: [][]byte{anna, encode("A", "BETA^BORIS", "19600606")}, suspect: true, conflict: true},
 		"the table knows the instance":     {change: moved, objects: [][]byte{boris}, newTable: true},
@@ -50,12 +61,23 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		var versions []version
 		for i, data := range test.objects {
 			v := version{uid: fmt.Sprint("1.2.1.", i), data: data, id: [32]byte{1, byte(i)}, arrived: b.head.Made.Add(-time.Hour)}
+			if i == 0 {
+				v.arrived = b.head.Made.Add(-3 * time.Hour)
+			}
 			if test.late {
 				v.arrived = b.head.Made.Add(time.Hour)
 			}
 			versions = append(versions, v)
 		}
 		b.seal("1.2", versions...)
+		for i, c := range slices.Concat(test.before, test.after) {
+			c.ID = [16]byte{1, byte(i)}
+			record := catalog.CorrectionRecord{Correction: c, At: b.head.Made.Add(-2 * time.Hour)}
+			if i < len(test.before) {
+				record.At = b.head.Made.Add(-4 * time.Hour)
+			}
+			b.decisions = append(b.decisions, catalog.CarryCorrection{Record: record})
+		}
 		b.amended = []catalog.Amended{{StudyInstanceUID: "1.2", SeriesInstanceUID: "1.2.1", ShownIn: "1.2", Change: test.change}}
 		r := b.rescue(b.dirs...)
 		if r.Instances != len(versions) || slices.Contains(r.CheckPatient, "1.2") != test.suspect || slices.Contains(r.Uncorrected, "1.2") != test.uncorrected {
