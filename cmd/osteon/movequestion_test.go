@@ -25,8 +25,9 @@ func unconfirmedMove(t *testing.T) (r *loneRing, question string) {
 	return r, regexp.MustCompile(`move-\w+`).FindString(osteon(t, "qc", "list", "--dir", r.at.Dir).out)
 }
 
-// retrieve sends a C-MOVE to an AE, or a C-GET if to is empty. The C-GET refuses every image.
-func (r *loneRing) retrieve(study, to string) (answer dimse.Response) {
+// retrieve sends a C-MOVE to an AE, or a C-GET if to is empty. The C-GET refuses every image, and runs
+// meanwhile before it does.
+func (r *loneRing) retrieve(study, to string, meanwhile ...func()) (answer dimse.Response) {
 	conn, err := net.Dial("tcp", r.at.DIMSE)
 	r.check(err)
 	ctx, class := r.t.Context(), r.shown("2.25.1.2").Instance.SOPClassUID
@@ -42,6 +43,9 @@ func (r *loneRing) retrieve(study, to string) (answer dimse.Response) {
 		answer, err = client.Move(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: to}, nil)
 	} else {
 		refuse := func(context.Context, *dimse.StoreRequest) dimse.StoreResponse {
+			for _, do := range meanwhile {
+				do()
+			}
 			return dimse.StoreResponse{Status: dimse.StatusOutOfResources}
 		}
 		answer, err = client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: keys}, refuse, nil)

@@ -31,8 +31,10 @@ type Request struct {
 
 	recorded, changed, failed atomic.Bool
 
-	mu   sync.Mutex
-	read tally // what the Trail has got of the study that was read last
+	mu      sync.Mutex
+	read    tally              // what the Trail has got of the study that was read last
+	patient catalog.PatientKey // under whom that study was read last, if known
+	held    *heldReads         // nil unless HoldReads is in force
 }
 
 type requestKey struct{}
@@ -113,6 +115,9 @@ func (g *Guard) audit(ctx context.Context, r Record) {
 		if r.Who.Kind != catalog.PrincipalSystem { // the ring's own work does not say who asked for it
 			r.Continues = req.note(&r) || r.Continues
 		}
+		if req.hold(ctx, g.cfg.Trail, r) {
+			return
+		}
 	}
 	for len(r.Subjects) > SubjectsMax {
 		part := r
@@ -159,7 +164,8 @@ type disclosure struct {
 	seen map[Subject]bool // of Record.Subjects
 	// read counts the current study. The Trail has got the counts in recorded.
 	read, recorded tally
-	partly         bool // the Trail has a record of this call
+	patient        catalog.PatientKey // of the instances that the Trail lacks; see ReadAs
+	partly         bool               // the Trail has a record of this call
 	onlyReads      bool
 }
 
@@ -208,10 +214,20 @@ func (c *Call) Read(ctx context.Context, study string, size int64) {
 	c.auditRead(ctx)
 }
 
+// ReadAs is Read for an instance that leaves under a known patient. The record names that patient
+// even if a correction comes meanwhile. Without a patient, the Trail looks up the study's.
+func (c *Call) ReadAs(ctx context.Context, s Subject, size int64) {
+	if s.Patient != c.shown.patient {
+		c.auditRead(ctx)
+		c.shown.patient = s.Patient
+	}
+	c.Read(ctx, s.Study, size)
+}
+
 // ReadOf records at once that the caller is about to get instances of another patient than their
 // study has.
 func (c *Call) ReadOf(ctx context.Context, s Subject) {
-	if ctx.Value(undisclosedKey{}) == nil {
+	if countsReads(ctx) {
 		r := c.Record
 		r.Study, r.Patient, r.Subjects, r.Instances, r.Bytes, r.Outcome = s.Study, s.Patient, nil, 0, 0, "success"
 		c.guard.audit(ctx, r)
@@ -219,15 +235,22 @@ func (c *Call) ReadOf(ctx context.Context, s Subject) {
 }
 
 // auditRead passes the Trail the counts that it lacks. A front end may list a study several times
-// for one answer, so the longest listing of a request counts.
+// for one answer, so the longest listing of a request counts. If the study moves between two
+// listings, its new patient gets a record too.
 func (c *Call) auditRead(ctx context.Context) {
-	more := c.shown.recorded.raise(c.shown.read)
+	if !countsReads(ctx) {
+		return
+	}
+	more, moved := c.shown.recorded.raise(c.shown.read), false
 	if req, ok := ctx.Value(requestKey{}).(*Request); ok && more.instances > 0 {
 		req.mu.Lock()
 		more = req.read.raise(c.shown.read)
+		if p := c.shown.patient; p.ID != "" {
+			moved, req.patient = p != req.patient, p
+		}
 		req.mu.Unlock()
 	}
-	if more.instances > 0 {
+	if more.instances > 0 || moved {
 		c.auditPart(ctx, more, nil)
 	}
 }
@@ -235,6 +258,7 @@ func (c *Call) auditRead(ctx context.Context) {
 func (c *Call) auditPart(ctx context.Context, t tally, subjects []Subject) {
 	r := c.Record
 	r.Study, r.Subjects, r.Instances, r.Bytes = t.study, subjects, t.instances, t.bytes
+	r.Patient = cmp.Or(c.shown.patient, r.Patient)
 	r.Outcome, r.Continues = "success", c.shown.partly
 	c.shown.partly = true
 	if ctx.Value(undisclosedKey{}) == nil {
@@ -253,6 +277,8 @@ func (c *Call) auditEnd(ctx context.Context, r Record) {
 			return
 		}
 		r.Study, r.Instances, r.Bytes = c.shown.read.study, 0, 0
+	case r.Outcome == OutcomeNotSent:
+		r.Failed = true
 	case r.Action == Retrieve && !r.Failed && r.Instances == 0:
 		r.Outcome, r.Failed = "nothing found", true
 	case r.Action == Query && !r.Failed && r.Instances == 0:

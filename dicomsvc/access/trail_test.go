@@ -35,3 +35,27 @@ func TestWorkOfTheRingDoesNotStandForTheRequest(t *testing.T) {
 		t.Error("the caller's record does not count")
 	}
 }
+
+func TestAnUndisclosedListingDoesNotHideTheReadThatFollows(t *testing.T) {
+	trail := &keptTrail{}
+	guard, request := New(Config{Trail: trail, Now: time.Now}), WithRequest(t.Context(), &Request{})
+	for _, ctx := range []context.Context{Undisclosed(request), request} {
+		call := guard.call(catalog.Principal{}, Retrieve)
+		call.Read(ctx, "1.2", 100)
+	}
+	if len(trail.records) != 1 || trail.records[0].Instances != 1 || trail.records[0].Bytes != 100 {
+		t.Errorf("%+v", trail.records)
+	}
+}
+
+func TestAMoveBetweenTwoListingsPutsBothPatientsOnRecord(t *testing.T) {
+	trail := &keptTrail{}
+	guard, ctx := New(Config{Trail: trail, Now: time.Now}), WithRequest(t.Context(), &Request{})
+	for _, id := range []string{"A", "B", "B"} {
+		call := guard.call(catalog.Principal{}, Retrieve)
+		call.ReadAs(ctx, Subject{Study: "1.2", Patient: catalog.PatientKey{ID: id}}, 100)
+	}
+	if got := trail.records; len(got) != 2 || got[0].Patient.ID != "A" || got[1].Patient.ID != "B" || got[0].Instances+got[1].Instances != 1 {
+		t.Errorf("%+v", got)
+	}
+}

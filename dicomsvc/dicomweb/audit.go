@@ -55,8 +55,29 @@ func (v *visit) describe(r *http.Request, who dicomsvc.Principal, t target) {
 		v.Operation = r.Method + " " + t.route()
 	case v.action == access.Retrieve:
 		v.Object = readFormOf(r, t)
+		v.HoldReads()
 	}
 }
+
+// An auditedWriter records the reads of a visit before the first byte of its answer.
+type auditedWriter struct {
+	http.ResponseWriter
+	visit   *visit
+	hasBody bool // false for HEAD
+}
+
+func (w auditedWriter) WriteHeader(status int) {
+	w.visit.SettleReads(w.hasBody && status < http.StatusBadRequest)
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w auditedWriter) Write(p []byte) (int, error) {
+	w.visit.SettleReads(w.hasBody)
+	return w.ResponseWriter.Write(p)
+}
+
+// Unwrap lets http.ResponseController find the connection.
+func (w auditedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // readFormOf tells a look at the images from a download of the files.
 func readFormOf(r *http.Request, t target) string {

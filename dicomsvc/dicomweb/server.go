@@ -235,8 +235,10 @@ func (r *request) selection() query.Selection {
 func (s *Server) ServeHTTP(plain http.ResponseWriter, r *http.Request) {
 	pace := &pacer{control: http.NewResponseController(plain), now: s.cfg.Now}
 	defer pace.release()
-	w := &pacedWriter{ResponseWriter: plain, pace: pace}
 	v, r := beginVisit(r) // a copy: net/http looks at its own Body again, for 100 Continue
+	hasBody := r.Method != http.MethodHead
+	defer v.SettleReads(hasBody) // if the handler writes nothing, or breaks the connection
+	w := &pacedWriter{ResponseWriter: auditedWriter{plain, v, hasBody}, pace: pace}
 	if r.Body != nil && r.Body != http.NoBody {
 		r.Body = &pacedBody{body: r.Body, pace: pace}
 	}

@@ -84,6 +84,7 @@ type job struct {
 	out     *archive
 	held    []Held
 	check   func() error // if not nil, it runs before each object
+	current query.Offer  // the object that is being added
 }
 
 // run writes the objects of a study.
@@ -109,7 +110,9 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		named(uid)
 	}
 	found := false
-	for in, err := range j.Query.Instances(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true}) {
+	for offer, err := range j.Query.Offers(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true}) {
+		in := offer.Instance
+		j.current = offer
 		if err == nil && j.check != nil {
 			err = j.check()
 		}
@@ -139,6 +142,9 @@ func (j *job) add(ctx context.Context, in *retrieve.Instance) error {
 	if j.project != nil {
 		return j.addCleaned(ctx, in, o)
 	}
+	if err := o.Fetch(); err != nil { // a small object that is unreadable fails before it counts
+		return err
+	}
 	f := file{series: in.SeriesInstanceUID, class: in.SOPClassUID, instance: in.SOPInstanceUID, syntax: in.TransferSyntaxUID, body: o, stray: in.Whose().Stray}
 	f.meta = dicom.AppendMeta(nil, f.class, f.instance, f.syntax, dul.ImplementationClassUID, dul.ImplementationVersion, "")
 	if j.out.format != Files {
@@ -155,17 +161,17 @@ func (j *job) add(ctx context.Context, in *retrieve.Instance) error {
 
 // list adds a file to the archive. The DICOMDIR marks a replaced report, whose bytes cannot change.
 func (j *job) list(ctx context.Context, in *retrieve.Instance, f file) error {
-	if j.IsReplaced == nil || j.out.format == Files {
-		return j.out.add(f)
+	if j.IsReplaced != nil && j.out.format != Files {
+		replaced, err := j.IsReplaced(ctx, j.by, in)
+		if err != nil {
+			return err
+		}
+		if replaced {
+			f.header = f.header.Clone()
+			f.header.SetStrings(dicom.SeriesDescription, fmt.Sprintf("Replaced: %.54s", cmp.Or(f.header.String(dicom.SeriesDescription), "report")))
+		}
 	}
-	replaced, err := j.IsReplaced(ctx, j.by, in)
-	if err != nil {
-		return err
-	}
-	if replaced {
-		f.header = f.header.Clone()
-		f.header.SetStrings(dicom.SeriesDescription, fmt.Sprintf("Replaced: %.54s", cmp.Or(f.header.String(dicom.SeriesDescription), "report")))
-	}
+	j.current.Count(ctx)
 	return j.out.add(f)
 }
 

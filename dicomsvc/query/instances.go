@@ -43,6 +43,29 @@ func (s Selection) check() error {
 // ErrIncomplete if that does not come.
 func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Instance, error] {
 	return func(yield func(*retrieve.Instance, error) bool) {
+		for offer, err := range s.Offers(ctx, p, sel) {
+			if err == nil {
+				offer.Count(ctx)
+			}
+			if !yield(offer.Instance, err) {
+				return
+			}
+		}
+	}
+}
+
+// An Offer is an instance that the caller may have, and that the audit log has not counted yet.
+type Offer struct {
+	Instance *retrieve.Instance
+	out      *handover
+}
+
+// Count records the read. Call it before any of the instance leaves, and before the next Offer.
+func (o Offer) Count(ctx context.Context) { o.out.count(ctx, o.Instance) }
+
+// Offers is Instances for a front end that leaves some instances out.
+func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[Offer, error] {
+	return func(yield func(Offer, error) bool) {
 		c, err := s.finder.guard.Begin(p, access.Retrieve)
 		c.Study = only(sel.StudyInstanceUIDs)
 		defer func() { c.End(ctx, err) }()
@@ -52,13 +75,14 @@ func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Select
 		if err == nil {
 			incomplete := s.await(ctx, c.Who, access.Retrieve, sel)
 			yield = untilStopped(yield, &incomplete)
-			out, found := s.finder.handover(&c, sel), false
+			out, found, offered := s.finder.handover(&c, sel), false, false
 			var refused error
 			visit := func(in *retrieve.Instance) bool {
 				found = true
-				var given bool
-				given, refused = out.give(ctx, in)
-				return refused == nil && (!given || yield(in, nil))
+				var allowed bool
+				allowed, refused = out.allows(ctx, in)
+				offered = offered || allowed
+				return refused == nil && (!allowed || yield(Offer{in, out}, nil))
 			}
 			named := len(sel.SOPInstanceUIDs) > 0
 			if !named { // all there are
@@ -68,10 +92,13 @@ func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Select
 			if named && !found && err == nil && s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study) {
 				err = s.finder.selected(ctx, c.Who, sel, visit)
 			}
+			if offered && c.Instances == 0 {
+				c.Outcome = access.OutcomeNotSent
+			}
 			err = cmp.Or(refused, err, incomplete)
 		}
 		if err != nil {
-			yield(nil, err)
+			yield(Offer{}, err)
 		}
 	}
 }

@@ -144,7 +144,16 @@ func (f *Finder) handover(c *access.Call, sel Selection) *handover {
 	return h
 }
 
+// give counts an instance as read, if the caller may have it.
 func (h *handover) give(ctx context.Context, in *retrieve.Instance) (bool, error) {
+	allowed, err := h.allows(ctx, in)
+	if allowed {
+		h.count(ctx, in)
+	}
+	return allowed, err
+}
+
+func (h *handover) allows(ctx context.Context, in *retrieve.Instance) (bool, error) {
 	c, w, study := h.call, in.Whose(), in.ShownIn()
 	if covered, err := h.view.instance(ctx, study, in.SeriesInstanceUID, w); !covered || err != nil {
 		return false, err
@@ -157,12 +166,20 @@ func (h *handover) give(ctx context.Context, in *retrieve.Instance) (bool, error
 	if h.confirmed && !h.original && w.Unconfirmed {
 		return false, ErrUnconfirmedMove
 	}
-	if own := (access.Subject{Study: study, Patient: w.Patient}); w.Stray && !h.strays[own] {
-		h.strays[own] = true
-		c.ReadOf(ctx, own)
-	}
-	c.Read(ctx, study, in.Size)
 	return true, nil
+}
+
+func (h *handover) count(ctx context.Context, in *retrieve.Instance) {
+	w := in.Whose()
+	of := access.Subject{Study: in.ShownIn(), Patient: w.Patient}
+	if w.Stray {
+		if !h.strays[of] {
+			h.strays[of] = true
+			h.call.ReadOf(ctx, of)
+		}
+		of.Patient = catalog.PatientKey{} // the count goes to the study's patient
+	}
+	h.call.ReadAs(ctx, of, in.Size)
 }
 
 // Questioned reports whether quality control asks whose a study is, or whose one of its instances is.

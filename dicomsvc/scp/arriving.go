@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/query"
 )
 
@@ -16,14 +17,14 @@ func (t *transfer) rounds(ctx context.Context, send func() error) error {
 		return send()
 	}
 	missing := 0
-	for arrival, err := range t.server.cfg.Archive.Queries().Arrivals(ctx, t.caller.principal, *t.arriving) {
+	for arrival, err := range t.server.cfg.Archive.Queries().Arrivals(access.CountedLater(ctx), t.caller.principal, *t.arriving) {
 		if err != nil {
 			t.cutShort(ctx, missing, err)
 			return nil
 		}
 		t.list, t.listed = nil, t.server.cfg.Now()
 		for _, in := range arrival.Instances {
-			t.list = append(t.list, wanted{instance: in.SOPInstanceUID, class: in.SOPClassUID, syntax: in.TransferSyntaxUID, found: in})
+			t.want(wanted{instance: in.SOPInstanceUID, class: in.SOPClassUID, syntax: in.TransferSyntaxUID, study: in.ShownIn(), found: in})
 		}
 		missing = arrival.Missing
 		t.expect(len(t.list) + missing)

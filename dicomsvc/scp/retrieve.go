@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc"
@@ -76,10 +77,10 @@ func uniqueValues(id *dicom.Dataset, tag dicom.Tag) ([]string, error) {
 	return list, nil
 }
 
-// wanted is one instance that is to be sent. Class and syntax share their memory with other instances.
+// wanted is one instance that is to be sent. Class, syntax and study share their memory with other instances.
 type wanted struct {
-	instance, class, syntax string
-	found                   *retrieve.Instance // of the first foundMax, as they were listed
+	instance, class, syntax, study string
+	found                          *retrieve.Instance // of the first foundMax, as they were listed
 }
 
 // transfer is one C-MOVE or C-GET under way.
@@ -95,14 +96,16 @@ type transfer struct {
 	cut      *frameCut
 	shipment *exchange.Shipment // nil unless Ship sends the instances
 	isPush   bool               // the ring sends of its own accord
-	stop     func()             // ends the pending responses on a timer, and waits for that
+	stop     func()             // ends the pending responses on a timer, and records what was not sent
+	recorded atomic.Bool        // the audit log has counted the request
 
 	mu sync.Mutex
 
 	counters dimse.Counters
 	failed   []string
-	why      string // of the first that failed
-	heldBack bool   // an instance failed with query.ErrUnconfirmedMove
+	why      string         // of the first that failed
+	heldBack bool           // an instance failed with query.ErrUnconfirmedMove
+	unsent   map[string]int // counts the listed instances of each study that have not left
 }
 
 // begin lists what a request asks for. Pending responses are sent on a timer from now on until stop.
@@ -113,14 +116,18 @@ func (s *Server) begin(ctx context.Context, r *dimse.FindRequest, operation uint
 		return nil, err
 	}
 	t := &transfer{server: s, caller: c, session: r.Session.ID, progress: p}
-	t.stop = t.report()
+	stopReports := t.report()
+	t.stop = func() {
+		stopReports()
+		t.recordUnsent(ctx)
+	}
 	if s.cfg.Archive.Queries().Awaits(ctx, c.principal, sel) {
 		t.arriving = &sel
 		return t, nil
 	}
 	err = t.collect(ctx, sel)
 	if err == nil && frames != nil {
-		t.cut, err = t.frames(ctx, sel, *frames)
+		t.cut, err = t.frames(access.CountedLater(ctx), sel, *frames)
 	}
 	if err != nil {
 		t.stop()
@@ -138,18 +145,18 @@ func (t *transfer) collect(ctx context.Context, sel query.Selection) error {
 		return shared[s]
 	}
 	t.listed = t.server.cfg.Now()
-	for in, err := range t.server.cfg.Archive.Instances(ctx, t.caller.principal, sel) {
+	for in, err := range t.server.cfg.Archive.Instances(access.CountedLater(ctx), t.caller.principal, sel) {
 		if err != nil {
 			return err
 		}
 		if len(t.list) == retrieveMax {
 			return fmt.Errorf("%w: more than %d instances in one request", status.ErrResources, retrieveMax)
 		}
-		w := wanted{instance: in.SOPInstanceUID, class: share(in.SOPClassUID), syntax: share(in.TransferSyntaxUID)}
+		w := wanted{instance: in.SOPInstanceUID, class: share(in.SOPClassUID), syntax: share(in.TransferSyntaxUID), study: share(in.ShownIn())}
 		if len(t.list) < foundMax {
 			w.found = in
 		}
-		t.list = append(t.list, w)
+		t.want(w)
 		t.mu.Lock()
 		t.counters.Remaining++
 		t.mu.Unlock()
@@ -310,11 +317,18 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 // send sends the instances in list one after another in a syntax that the peer takes for their class, until ctx
 // ends or the association is lost. It returns how many it has counted. While one is under way the next is made ready.
 func (t *transfer) send(ctx, work context.Context, list []wanted, takes func(class string) []string, store func(dimse.StoreArgs) (uint16, error)) (n int, err error) {
-	ready := func(ctx context.Context, in *retrieve.Instance) *parcel { return t.pack(ctx, in, takes) }
+	ready := func(ctx context.Context, in *retrieve.Instance) *parcel {
+		p := t.pack(ctx, in, takes)
+		p.instance = in
+		return p
+	}
 	for p := range retrieve.Ahead(work, t.resolved(work, list), ready, (*parcel).release) {
 		if ctx.Err() != nil {
 			p.release()
 			return n, context.Cause(ctx)
+		}
+		if listed := list[n]; t.shipment == nil {
+			p.args.From = recordedBody{p.args.From, func() { t.recordRead(ctx, listed, p.instance) }}
 		}
 		status, sent, err := p.deliver(store)
 		if errors.Is(err, dimse.ErrCancelled) && ctx.Err() != nil {
@@ -375,9 +389,10 @@ func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*retr
 
 // parcel is one instance that is ready to be sent, or why it is not.
 type parcel struct {
-	args   dimse.StoreArgs
-	object *retrieve.Object
-	err    error
+	instance *retrieve.Instance
+	args     dimse.StoreArgs
+	object   *retrieve.Object
+	err      error
 }
 
 // pack makes a parcel of one instance, nil for one that is gone. The caller delivers or releases it.

@@ -27,6 +27,7 @@ func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference)
 	}
 	ctx = access.WithRequest(ctx, &access.Request{Operation: "forward", Object: title})
 	t := &transfer{server: s, caller: &caller{principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}}}
+	defer t.recordUnsent(ctx)
 	var sel query.Selection
 	for _, ref := range list {
 		sel.SOPInstanceUIDs = append(sel.SOPInstanceUIDs, ref.SOPInstance)

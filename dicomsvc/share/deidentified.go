@@ -121,7 +121,8 @@ func (d *deidentified) newEntry(ctx context.Context, p catalog.Principal, in *re
 func (d *deidentified) entries(ctx context.Context, p catalog.Principal, sel query.Selection) iter.Seq2[*entry, error] {
 	return func(yield func(*entry, error) bool) {
 		versions := reports.Marker{Source: d.links.cfg.Archive, Who: p}
-		for in, err := range d.links.cfg.Archive.Instances(ctx, p, sel) {
+		for offer, err := range d.links.cfg.Archive.Queries().Offers(ctx, p, sel) {
+			in := offer.Instance
 			var e *entry
 			if err == nil {
 				var successor string
@@ -133,6 +134,7 @@ func (d *deidentified) entries(ctx context.Context, p catalog.Principal, sel que
 				e, err = d.entryOf(ctx, p, in)
 			}
 			if err == nil && !e.heldBack {
+				offer.Count(ctx)
 				d.stored.Store(e.shown.Digest, in)
 			}
 			if !yield(e, err) || err != nil {

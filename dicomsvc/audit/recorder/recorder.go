@@ -150,7 +150,8 @@ func (rec *Recorder) Record(ctx context.Context, call access.Record) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	b := rec.open(key, now)
-	if b == nil && r.Failed && !rec.floods.admit(&r, now) {
+	// The caller was allowed a read that was not sent, so it is no part of a flood.
+	if b == nil && r.Failed && r.Outcome != access.OutcomeNotSent && !rec.floods.admit(&r, now) {
 		key, query = keyOf(&r), audit.Query{}
 		b = rec.open(key, now)
 	}

@@ -372,3 +372,17 @@ func TestOnlyAStoreBlamesAnObject(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsentReadsDoNotHideADenial(t *testing.T) {
+	running(t, false, func(t *testing.T, guard *access.Guard, _ *Recorder, store *memoryStore) {
+		for i := range failuresPerCaller {
+			unsent := access.Record{Who: viewer, Action: access.Retrieve, Study: fmt.Sprint(i), Outcome: access.OutcomeNotSent}
+			guard.Audit(t.Context(), unsent, status.ErrUnavailable)
+		}
+		guard.Note(t.Context(), access.Record{Who: viewer, Action: access.Delete, Study: "7"}, status.ErrDenied)
+		pass(flushAfter)
+		if last := store.records[len(store.records)-1]; !last.Denied || len(last.Subjects) != 1 {
+			t.Errorf("got %+v", last)
+		}
+	})
+}

@@ -303,7 +303,7 @@ func (w *world) checkAudit() {
 		s := one(w, read)
 		w.eventually(func() {
 			if a := w.ask(root, "GET /api/v1/audit/csv?user=root&patient="+url.QueryEscape(s.chart().String()), nil); !slices.ContainsFunc(strings.Split(a.text, "\n"), func(line string) bool {
-				return strings.Contains(line, s.uid) && strings.Contains(line, "retrieve")
+				return strings.Contains(line, s.uid) && strings.Contains(line, "retrieve") && strings.Contains(line, "success")
 			}) {
 				fail(lost, "the audit log of %s lacks the reads of %s: %d %.200s", s.chart(), s, a.code, a.text)
 			}
