@@ -9,7 +9,6 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
-	"osteon/raft/catalog"
 )
 
 // This file tells the audit log which instances of a transfer left. A shipment does that itself.
@@ -35,7 +34,7 @@ func (t *transfer) recordRead(ctx context.Context, listed wanted, in *retrieve.I
 	r := access.Record{Study: in.ShownIn(), Patient: whose.Patient}
 	if whose.Stray {
 		t.audit(ctx, r, nil)
-		r.Patient = catalog.PatientKey{} // the count goes to the study's patient
+		r = access.Record{Study: r.Study} // the count goes to the study's patient
 	}
 	r.Instances, r.Bytes = 1, in.Size
 	t.audit(ctx, r, nil)
