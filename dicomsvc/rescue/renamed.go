@@ -12,23 +12,30 @@ import (
 // This file checks that a decision of a person explains each change of patient. A table from before
 // edition 6 would also rename a stray instance, about which nobody has decided.
 
-// A renaming gives the instances of a study that name one Patient ID to another patient.
+// A renaming gives the instances of a study that name one patient to another patient.
 type renaming struct {
 	study, shownIn string // as received and as shown
-	from, to       string // Patient IDs
+	from, to       catalog.PatientKey
+}
+
+// A merge is a decision that two patients are one.
+type merge struct{ from, to catalog.PatientKey }
+
+func trimmed(p catalog.PatientKey) catalog.PatientKey {
+	return catalog.PatientKey{Issuer: strings.TrimSpace(p.Issuer), ID: strings.TrimSpace(p.ID)}
 }
 
 // renamings holds the renamings of a rescue, and the decisions that may explain them.
 type renamings struct {
 	firstArrival map[renaming]time.Time
-	mergedInto   map[string][]string // by Patient ID, because an instance may name no issuer
-	movedTo      map[string][]string // the Patient IDs to which each study was moved
+	merges       map[string][]merge              // by the merged Patient ID, because an instance may name no issuer
+	movedTo      map[string][]catalog.PatientKey // the patients to whom each study was moved
 	// firstMove is keyed by the study before and after a move. An empty second UID means any other.
 	firstMove map[[2]string]time.Time
 }
 
 func newRenamings() renamings {
-	return renamings{map[renaming]time.Time{}, map[string][]string{}, map[string][]string{}, map[[2]string]time.Time{}}
+	return renamings{map[renaming]time.Time{}, map[string][]merge{}, map[string][]catalog.PatientKey{}, map[[2]string]time.Time{}}
 }
 
 // decided notes a correction. A table has them in the order of their decision.
@@ -39,11 +46,11 @@ func (rs renamings) decided(c catalog.CorrectionRecord) {
 	}
 	switch c.Kind {
 	case catalog.MergePatient:
-		from := strings.TrimSpace(c.Patient.ID)
-		rs.mergedInto[from] = append(rs.mergedInto[from], strings.TrimSpace(c.To.ID))
+		m := merge{trimmed(c.Patient), trimmed(c.To)}
+		rs.merges[m.from.ID] = append(rs.merges[m.from.ID], m)
 	case catalog.MoveStudy:
 		moved(c.Study)
-		rs.movedTo[c.Study] = append(rs.movedTo[c.Study], strings.TrimSpace(c.To.ID))
+		rs.movedTo[c.Study] = append(rs.movedTo[c.Study], trimmed(c.To))
 	case catalog.MoveSeries:
 		moved(c.ToUID)
 		moved("")
@@ -58,17 +65,14 @@ func (rs renamings) add(r renaming, arrived time.Time) {
 
 // unexplained returns the studies with a renamed patient who was neither merged nor moved.
 func (rs renamings) unexplained() (studies []string) {
-	former := map[string][]string{} // the Patient IDs whose instances were moved, by the study as shown
+	former := map[string][]catalog.PatientKey{} // the patients whose instances were moved, by the study as shown
 	for r := range rs.firstArrival {
 		if rs.moved(r) {
 			former[r.shownIn] = append(former[r.shownIn], r.from)
 		}
 	}
 	for r := range rs.firstArrival {
-		isFormer := func(id string) bool {
-			return id != r.to && (id == r.from || rs.merged(id, r.from) || rs.merged(r.from, id))
-		}
-		if !rs.moved(r) && !rs.merged(r.from, r.to) && !slices.ContainsFunc(slices.Concat(former[r.shownIn], rs.movedTo[r.shownIn]), isFormer) {
+		if !rs.moved(r) && !rs.follows(r, slices.Concat(former[r.shownIn], rs.movedTo[r.shownIn])) {
 			studies = append(studies, r.shownIn)
 		}
 	}
@@ -85,13 +89,31 @@ func (rs renamings) moved(r renaming) bool {
 	return !at.IsZero() && !rs.firstArrival[r].After(at)
 }
 
-// merged reports whether one or more merges lead from one Patient ID to another.
-func (rs renamings) merged(from, to string) bool {
-	reached := map[string]bool{}
-	for next := slices.Clone(rs.mergedInto[from]); len(next) > 0; next = next[1:] {
-		if id := next[0]; !reached[id] {
-			reached[id], next = true, append(next, rs.mergedInto[id]...)
+// follows reports whether the renamed person was merged into the new patient, or is one of the
+// study's former patients. Neither explains a stranger who came under the new patient's own ID.
+func (rs renamings) follows(r renaming, former []catalog.PatientKey) bool {
+	if catalog.SameID(r.from, r.to) {
+		return false
+	}
+	return rs.merged(r.from, r.to) || slices.ContainsFunc(former, func(p catalog.PatientKey) bool {
+		return !catalog.SameID(p, r.to) && (catalog.SameID(p, r.from) || rs.merged(p, r.from) || rs.merged(r.from, p))
+	})
+}
+
+// merged reports whether one or more merges lead from one patient to another. A missing issuer
+// matches any.
+func (rs renamings) merged(from, to catalog.PatientKey) bool {
+	reached := map[catalog.PatientKey]bool{}
+	for next := []catalog.PatientKey{from}; len(next) > 0; next = next[1:] {
+		for _, m := range rs.merges[next[0].ID] {
+			if !catalog.SameID(m.from, next[0]) || reached[m.to] {
+				continue
+			}
+			if catalog.SameID(m.to, to) {
+				return true
+			}
+			reached[m.to], next = true, append(next, m.to)
 		}
 	}
-	return reached[to]
+	return false
 }

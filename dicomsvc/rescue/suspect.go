@@ -5,7 +5,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -31,7 +30,7 @@ func newSuspects() suspects {
 
 // A person is the patient whom an instance or a correction names.
 type person struct {
-	id string
+	key catalog.PatientKey // an instance may name no issuer
 	catalog.Traits
 }
 
@@ -39,7 +38,7 @@ func (p person) resembles(q person) bool { return p.Traits == q.Traits || p.Alik
 
 // differs reports whether p and q seem to be two people.
 func (p person) differs(q person) bool {
-	return p.Contradicts(q.Traits) || p.id != q.id && p.id != "" && q.id != "" && !p.resembles(q)
+	return p.Contradicts(q.Traits) || p.key.ID != q.key.ID && p.key.ID != "" && q.key.ID != "" && !p.resembles(q)
 }
 
 // note lists a study under CheckPatient, and under PatientConflicts too if conflict is set.
@@ -94,10 +93,10 @@ func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog
 // compare judges an instance for which the table does not vouch, by the person whom it named.
 func (s suspects) compare(study, shownIn string, change *catalog.Amendment, named person, arrived time.Time, later bool) {
 	// Without NewPatient, shown has only the traits that were corrected.
-	shown := person{strings.TrimSpace(change.PatientKey.ID), catalog.TraitsOf(change.PatientAttributes)}
+	shown := person{trimmed(change.PatientKey), catalog.TraitsOf(change.PatientAttributes)}
 	renames := change.NewPatient || len(change.PatientAttributes) > 0
 	losesIdentity := func(p person) bool { return renames && p.Known() && !p.resembles(shown) }
-	switch sameID := named.id == shown.id; {
+	switch sameID := named.key.ID == shown.key.ID; {
 	case change.NewPatient && sameID && named.resembles(shown): // its sender knew of the correction
 		return
 	case later, !change.NewPatient && !sameID:
@@ -105,7 +104,7 @@ func (s suspects) compare(study, shownIn string, change *catalog.Amendment, name
 	case change.NewPatient && !named.resembles(shown): // a correct merge or move looks like this too
 		s.note(shownIn, false)
 		if named.Known() && named.differs(shown) {
-			s.renamed.add(renaming{study, shownIn, named.id, shown.id}, arrived)
+			s.renamed.add(renaming{study, shownIn, named.key, shown.key}, arrived)
 		}
 	}
 	key := [2]string{study, shownIn}
@@ -141,5 +140,6 @@ func receivedPatient(ctx context.Context, in *erasure.ManifestInstance, from era
 	if <-copied; err != nil {
 		return person{}, err
 	}
-	return person{strings.TrimSpace(header.String(dicom.PatientID)), catalog.TraitsIn(header)}, nil
+	key := catalog.PatientKey{Issuer: header.String(dicom.IssuerOfPatientID), ID: header.String(dicom.PatientID)}
+	return person{trimmed(key), catalog.TraitsIn(header)}, nil
 }

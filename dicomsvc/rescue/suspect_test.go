@@ -3,12 +3,19 @@ package rescue
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
+
+// patientKey parses ID or ID@ISSUER.
+func patientKey(text string) catalog.PatientKey {
+	id, issuer, _ := strings.Cut(text, "@")
+	return catalog.PatientKey{ID: id, Issuer: issuer}
+}
 
 func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 	t.Parallel()
@@ -20,13 +27,21 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		return data
 	}
 	anna, boris := encode("A", "ALPHA^ANNA", "19500505"), encode("B", "BETA^BORIS", "19600606")
+	issued := func(issuer, id string) []byte {
+		data, err := dicom.ItemWith(dicom.PatientID, id, dicom.IssuerOfPatientID, issuer, dicom.PatientName, "BETA^BORIS", dicom.PatientBirthDate, "19600606").Encode(nil, syntax)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
 	trauma := encode("T7", "TRAUMA^SEVEN", "")
 	moved := &catalog.Amendment{NewPatient: true, PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
 	corrected := &catalog.Amendment{PatientKey: catalog.PatientKey{ID: "A"}, PatientAttributes: anna}
 	type decisions = []catalog.Correction
 	merge := func(from, to string) catalog.Correction {
-		return catalog.Correction{Kind: catalog.MergePatient, Patient: catalog.PatientKey{ID: from}, To: catalog.PatientKey{ID: to}}
+		return catalog.Correction{Kind: catalog.MergePatient, Patient: patientKey(from), To: patientKey(to)}
 	}
+	movedNorth := &catalog.Amendment{NewPatient: true, PatientKey: patientKey("A@NORTH"), PatientAttributes: anna}
 	move := decisions{{Kind: catalog.MoveStudy, Study: "1.2", To: moved.PatientKey}}
 	for name, test := range map[string]struct {
 		change                                         *catalog.Amendment
@@ -42,6 +57,13 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		"the person's study was moved":     {change: moved, objects: [][]byte{boris, boris}, after: move, suspect: true},
 		"the person came after the move":   {change: moved, objects: [][]byte{boris}, before: move, suspect: true, conflict: true},
 		"a person without an ID came":      {change: moved, objects: [][]byte{encode("", "BETA^BORIS", "19600606")}, before: move, suspect: true, conflict: true},
+		"a stranger under a merged ID":     {change: movedNorth, objects: [][]byte{issued("", "A")}, after: decisions{merge("A@SOUTH", "A@NORTH")}, suspect: true, conflict: true},
+		"a stranger under the survivor":    {change: movedNorth, objects: [][]byte{issued("NORTH", "A")}, after: decisions{merge("A@SOUTH", "B"), merge("B", "A@NORTH")}, suspect: true, conflict: true},
+		"the ID of two issuers was merged": {change: movedNorth, objects: [][]byte{issued("SOUTH", "A")}, after: decisions{merge("A@SOUTH", "A@NORTH")}, suspect: true},
+		"another issuer's ID was merged":   {change: movedNorth, objects: [][]byte{issued("WEST", "B")}, after: decisions{merge("B@SOUTH", "A@NORTH")}, suspect: true, conflict: true},
+		"the image names no issuer":        {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B@SOUTH", "A@NORTH")}, suspect: true},
+		"the merge led to another issuer":  {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B", "A@WEST")}, suspect: true, conflict: true},
+		"two merges only share an ID":      {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B", "C@WEST"), merge("C@SOUTH", "A@NORTH")}, suspect: true, conflict: true},
 		"another ID":                       {change: corrected, objects: [][]byte{boris}, suspect: true, conflict: true},
 		"two people under one ID":          {change: corrected, objects: [][]byte{anna, encode("A", "BETA^BORIS", "19600606")}, suspect: true, conflict: true},
 		"the table knows the instance":     {change: moved, objects: [][]byte{boris}, newTable: true},
