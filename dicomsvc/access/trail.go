@@ -165,6 +165,7 @@ type disclosure struct {
 	// read counts the current study. The Trail has got the counts in recorded.
 	read, recorded tally
 	patient        catalog.PatientKey // of the instances that the Trail lacks; see ReadAs
+	strays         map[Subject]bool   // the patients of stray instances that the Trail has got
 	partly         bool               // the Trail has a record of this call
 	onlyReads      bool
 }
@@ -215,23 +216,31 @@ func (c *Call) Read(ctx context.Context, study string, size int64) {
 }
 
 // ReadAs is Read for an instance that leaves under a known patient. The record names that patient
-// even if a correction comes meanwhile. Without a patient, the Trail looks up the study's.
-func (c *Call) ReadAs(ctx context.Context, s Subject, size int64) {
-	if s.Patient != c.shown.patient {
-		c.auditRead(ctx)
-		c.shown.patient = s.Patient
+// even if a correction comes meanwhile. A stray instance counts for its study's patient, whom the
+// Trail looks up. Its own patient gets one record without counts.
+func (c *Call) ReadAs(ctx context.Context, study string, w catalog.Whose, size int64) {
+	if w.Stray {
+		c.auditStray(ctx, Subject{Study: study, Patient: w.Patient})
+		w.Patient = catalog.PatientKey{}
 	}
-	c.Read(ctx, s.Study, size)
+	if w.Patient != c.shown.patient {
+		c.auditRead(ctx)
+		c.shown.patient = w.Patient
+	}
+	c.Read(ctx, study, size)
 }
 
-// ReadOf records at once that the caller is about to get instances of another patient than their
-// study has.
-func (c *Call) ReadOf(ctx context.Context, s Subject) {
-	if countsReads(ctx) {
-		r := c.Record
-		r.Study, r.Patient, r.Subjects, r.Instances, r.Bytes, r.Outcome = s.Study, s.Patient, nil, 0, 0, "success"
-		c.guard.audit(ctx, r)
+func (c *Call) auditStray(ctx context.Context, s Subject) {
+	if !countsReads(ctx) || c.shown.strays[s] {
+		return
 	}
+	if c.shown.strays == nil {
+		c.shown.strays = map[Subject]bool{}
+	}
+	c.shown.strays[s] = true
+	r := c.Record
+	r.Study, r.Patient, r.Subjects, r.Instances, r.Bytes, r.Outcome = s.Study, s.Patient, nil, 0, 0, "success"
+	c.guard.audit(ctx, r)
 }
 
 // auditRead passes the Trail the counts that it lacks. A front end may list a study several times

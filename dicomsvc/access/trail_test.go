@@ -53,7 +53,7 @@ func TestAMoveBetweenTwoListingsPutsBothPatientsOnRecord(t *testing.T) {
 	guard, ctx := New(Config{Trail: trail, Now: time.Now}), WithRequest(t.Context(), &Request{})
 	for _, id := range []string{"A", "B", "B"} {
 		call := guard.call(catalog.Principal{}, Retrieve)
-		call.ReadAs(ctx, Subject{Study: "1.2", Patient: catalog.PatientKey{ID: id}}, 100)
+		call.ReadAs(ctx, "1.2", catalog.Whose{Patient: catalog.PatientKey{ID: id}}, 100)
 	}
 	if got := trail.records; len(got) != 2 || got[0].Patient.ID != "A" || got[1].Patient.ID != "B" || got[0].Instances+got[1].Instances != 1 {
 		t.Errorf("%+v", got)

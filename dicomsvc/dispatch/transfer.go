@@ -241,12 +241,7 @@ func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, o *retrie
 		err = o.Fetch() // an unreadable object then costs no connection
 	}
 	out.DataSet = writerTo(func(w io.Writer) (int64, error) {
-		of := access.Subject{Study: t.began.Study, Patient: in.Whose().Patient}
-		if in.Whose().Stray {
-			t.call.ReadOf(ctx, of)
-			of.Patient = catalog.PatientKey{} // the count goes to the study's patient
-		}
-		t.call.ReadAs(ctx, of, in.Size)
+		t.call.ReadAs(ctx, t.began.Study, in.Whose(), in.Size)
 		return body.WriteTo(w)
 	})
 	return out, err

@@ -133,11 +133,10 @@ type handover struct {
 	original  bool
 	confirmed bool
 	curated   *scope // of a caller who asks for originals
-	strays    map[access.Subject]bool
 }
 
 func (f *Finder) handover(c *access.Call, sel Selection) *handover {
-	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed, strays: map[access.Subject]bool{}}
+	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed}
 	if sel.Original {
 		h.curated = f.scopeOf(c.Who, access.Curate)
 	}
@@ -170,16 +169,7 @@ func (h *handover) allows(ctx context.Context, in *retrieve.Instance) (bool, err
 }
 
 func (h *handover) count(ctx context.Context, in *retrieve.Instance) {
-	w := in.Whose()
-	of := access.Subject{Study: in.ShownIn(), Patient: w.Patient}
-	if w.Stray {
-		if !h.strays[of] {
-			h.strays[of] = true
-			h.call.ReadOf(ctx, of)
-		}
-		of.Patient = catalog.PatientKey{} // the count goes to the study's patient
-	}
-	h.call.ReadAs(ctx, of, in.Size)
+	h.call.ReadAs(ctx, in.ShownIn(), in.Whose(), in.Size)
 }
 
 // Questioned reports whether quality control asks whose a study is, or whose one of its instances is.
