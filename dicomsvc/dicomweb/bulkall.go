@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/http"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -90,11 +91,13 @@ func (b *bulkList) inFrames(v bulkValue) bool {
 func (b *bulkList) plan() *problem {
 	hash := sha256.New()
 	instances, values := 0, 0
-	for found, err := range b.server.archive.Headers(b.r.Context(), b.r.who, b.r.selection()) {
+	omitted := revisions{} // the instances without such values
+	for found, err := range b.server.archive.Headers(access.CountedLater(b.r.Context()), b.r.who, b.r.selection()) {
 		if err != nil {
 			return failure(err)
 		}
 		instances++
+		before := values
 		for v, err := range b.valuesIn(found) {
 			if err != nil {
 				return failure(err)
@@ -107,6 +110,9 @@ func (b *bulkList) plan() *problem {
 				b.inner = media
 			}
 		}
+		if values == before {
+			omitted[found.Instance.Revision()] = true
+		}
 		fmt.Fprintf(hash, "%s %x\n", found.Instance.SOPInstanceUID, found.Instance.Revision())
 	}
 	switch {
@@ -117,7 +123,7 @@ func (b *bulkList) plan() *problem {
 	}
 	fmt.Fprint(hash, b.r.root, b.inner)
 	b.etag = weak(etagOf(hash.Sum(nil), string(b.r.resource)+"s"))
-	return nil
+	return b.r.countAllBut(b.server.archive, omitted)
 }
 
 // accept settles the media type of a value.

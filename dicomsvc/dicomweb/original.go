@@ -31,7 +31,7 @@ func sendOriginal(s *Server, w http.ResponseWriter, r *request) *problem {
 	if !ok {
 		return newProblem(http.StatusNotFound, "the instance holds no imported file", "retrieve the instance itself, or its /rendered resource")
 	}
-	if bad := checkPages(s, r, wrap.LaterPages(header)); bad != nil {
+	if bad := checkPages(s, r, in.SOPInstanceUID, wrap.LaterPages(header)); bad != nil {
 		return bad
 	}
 	return sendWrapped(s, w, r, in, file)
@@ -39,13 +39,13 @@ func sendOriginal(s *Server, w http.ResponseWriter, r *request) *problem {
 
 // checkPages refuses a file unless the caller may retrieve all of its pages. A page may have been
 // rejected because it is another patient's.
-func checkPages(s *Server, r *request, uids []string) *problem {
-	missing := len(uids)
-	if missing == 0 {
+func checkPages(s *Server, r *request, first string, later []string) *problem {
+	if len(later) == 0 {
 		return nil
 	}
 	selection := r.selection()
-	selection.SOPInstanceUIDs = uids
+	selection.SOPInstanceUIDs = append(later, first) // one listing, so the audit log counts every page
+	missing := len(selection.SOPInstanceUIDs)
 	for _, err := range s.archive.Instances(r.Context(), r.who, selection) {
 		if err != nil {
 			return failure(err)

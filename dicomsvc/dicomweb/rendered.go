@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb/internal/layout"
 	"osteon/dicomsvc/pixel"
@@ -67,6 +68,11 @@ func (g *rendering) send(w http.ResponseWriter, r *request) *problem {
 		return g.document(w, r)
 	}
 	defer g.obj.Close()
+	if r.instance == "" {
+		if bad := r.countOnly(g.server.archive, g.in); bad != nil {
+			return bad
+		}
+	}
 	if g.img == nil {
 		return g.video(w, r)
 	}
@@ -92,7 +98,11 @@ func (g *rendering) send(w http.ResponseWriter, r *request) *problem {
 func (g *rendering) open(r *request) *problem {
 	bad := notFound()
 	compared := map[string]bool{} // the series whose best level was tried
-	for found, err := range g.server.archive.Headers(r.Context(), r.who, r.selection()) {
+	ctx := r.Context()
+	if r.instance == "" {
+		ctx = access.CountedLater(ctx)
+	}
+	for found, err := range g.server.archive.Headers(ctx, r.who, r.selection()) {
 		if err != nil {
 			return failure(err)
 		}
@@ -102,7 +112,7 @@ func (g *rendering) open(r *request) *problem {
 		}
 		if series := g.in.SeriesInstanceUID; r.instance == "" && isSlide(g.header) && !compared[series] {
 			compared[series] = true
-			if err := g.chooseLevel(r); err != nil {
+			if err := g.chooseLevel(ctx, r); err != nil {
 				return failure(err)
 			}
 		}

@@ -1,6 +1,7 @@
 package dicomweb
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 )
@@ -56,9 +58,10 @@ func (s *Server) renderedAll(w http.ResponseWriter, r *request) *problem {
 }
 
 // images yields every instance, open until the next one is asked for, or why it cannot be shown.
-func (a *renderedList) images() iter.Seq2[*rendering, *problem] {
+// The rendering is nil only if the listing fails.
+func (a *renderedList) images(ctx context.Context) iter.Seq2[*rendering, *problem] {
 	return func(yield func(*rendering, *problem) bool) {
-		for found, err := range a.server.archive.Headers(a.r.Context(), a.r.who, a.r.selection()) {
+		for found, err := range a.server.archive.Headers(ctx, a.r.who, a.r.selection()) {
 			if err != nil {
 				yield(nil, failure(err))
 				return
@@ -73,14 +76,14 @@ func (a *renderedList) images() iter.Seq2[*rendering, *problem] {
 func (a *renderedList) image(found *retrieve.Described, yield func(*rendering, *problem) bool) bool {
 	g := &rendering{server: a.server, in: found.Instance, look: a.look}
 	if bad := g.openPixels(a.r, found.Header); bad != nil {
-		return yield(nil, bad)
+		return yield(g, bad)
 	}
 	defer g.obj.Close()
 	if g.img == nil {
-		return yield(nil, newProblem(http.StatusNotAcceptable, "a video cannot be rendered together with other instances", "ask for /rendered of the instance"))
+		return yield(g, newProblem(http.StatusNotAcceptable, "a video cannot be rendered together with other instances", "ask for /rendered of the instance"))
 	}
 	if bad := g.settle(a.r); bad != nil {
-		return yield(nil, bad)
+		return yield(g, bad)
 	}
 	return yield(g, nil)
 }
@@ -90,13 +93,15 @@ func (a *renderedList) plan(form offer) *problem {
 	hash := sha256.New()
 	shown, why := 0, notFound()
 	a.status = http.StatusOK
-	for g, bad := range a.images() {
+	omitted := revisions{}
+	for g, bad := range a.images(access.CountedLater(a.r.Context())) {
 		switch {
 		case bad == nil:
 			shown++
 			fmt.Fprintf(hash, "%s %x\n", g.in.SOPInstanceUID, revision(g.in))
-		case unseen(bad):
+		case g != nil && unseen(bad):
 			why, a.status = bad, http.StatusPartialContent
+			omitted[g.in.Revision()] = true
 			if bad.status == http.StatusRequestEntityTooLarge {
 				a.large++
 			}
@@ -109,11 +114,11 @@ func (a *renderedList) plan(form offer) *problem {
 	}
 	fmt.Fprint(hash, a.r.root, a.status)
 	a.etag = weak(etagOf(hash.Sum(nil), a.look.tag(nil, form)))
-	return nil
+	return a.r.countAllBut(a.server.archive, omitted)
 }
 
 func (a *renderedList) write(w io.Writer, parts *partWriter, gaps *leftOut) error {
-	for g, bad := range a.images() {
+	for g, bad := range a.images(a.r.Context()) {
 		switch {
 		case bad == nil:
 			if err := g.writeParts(w, a.r, parts, nil, gaps); err != nil {

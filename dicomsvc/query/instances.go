@@ -23,6 +23,9 @@ type Selection struct {
 	// Confirmed refuses a study whose move is unconfirmed, with ErrUnconfirmedMove. Set it if no
 	// warning can reach the receiver. It does not apply to originals.
 	Confirmed bool
+	// Filter, if set, says which of the named instances Instances, Offers and Headers yield. The audit
+	// log does not count the others.
+	Filter func(*retrieve.Instance) bool `json:"-"`
 }
 
 func (s Selection) check() error {
@@ -79,6 +82,9 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 			var refused error
 			visit := func(in *retrieve.Instance) bool {
 				found = true
+				if sel.Filter != nil && !sel.Filter(in) {
+					return true
+				}
 				var allowed bool
 				allowed, refused = out.allows(ctx, in)
 				offered = offered || allowed

@@ -118,10 +118,13 @@ func (d *deidentified) newEntry(ctx context.Context, p catalog.Principal, in *re
 
 // entries yields the entries of the stored instances that sel names by their original UIDs.
 // It leaves out replaced reports, because de-identification removes all that tells versions apart.
+// sel.Filter gets each instance as it is shown.
 func (d *deidentified) entries(ctx context.Context, p catalog.Principal, sel query.Selection) iter.Seq2[*entry, error] {
 	return func(yield func(*entry, error) bool) {
 		versions := reports.Marker{Source: d.links.cfg.Archive, Who: p}
-		for offer, err := range d.links.cfg.Archive.Queries().Offers(ctx, p, sel) {
+		stored := sel
+		stored.Filter = nil
+		for offer, err := range d.links.cfg.Archive.Queries().Offers(ctx, p, stored) {
 			in := offer.Instance
 			var e *entry
 			if err == nil {
@@ -134,6 +137,9 @@ func (d *deidentified) entries(ctx context.Context, p catalog.Principal, sel que
 				e, err = d.entryOf(ctx, p, in)
 			}
 			if err == nil && !e.heldBack {
+				if sel.Filter != nil && !sel.Filter(&e.shown) {
+					continue
+				}
 				offer.Count(ctx)
 				d.stored.Store(e.shown.Digest, in)
 			}
@@ -174,6 +180,7 @@ func (d *deidentified) original(ctx context.Context, p catalog.Principal, sel qu
 		}
 	}
 	out.SeriesInstanceUIDs, out.SOPInstanceUIDs = uids[:len(sel.SeriesInstanceUIDs)], uids[len(sel.SeriesInstanceUIDs):]
+	out.Filter = sel.Filter
 	return out, true, nil
 }
 

@@ -76,7 +76,7 @@ func (d *door) must(err error) {
 }
 
 // store stores a generated object as series and instance n of a study of one patient.
-func (d *door) store(name, syntax, study, n, patient string) (instancePath string) {
+func (d *door) store(name, syntax, study, n, patient string, edits ...func(*dicom.Dataset)) (instancePath string) {
 	d.Helper()
 	file := dicomtest.Variant(d.T, name, syntax, func(set *dicom.Dataset) {
 		set.SetStrings(dicom.StudyInstanceUID, study)
@@ -85,6 +85,9 @@ func (d *door) store(name, syntax, study, n, patient string) (instancePath strin
 		set.SetStrings(dicom.PatientID, patient)
 		set.SetStrings(dicom.StationName, "STATION")
 		set.SetStrings(dicom.PatientName, patient+"^X")
+		for _, edit := range edits {
+			edit(set)
+		}
 	})
 	const groupLength = 128 + 4 + 8
 	body := file[groupLength+4+int(binary.LittleEndian.Uint32(file[groupLength:])):]

@@ -296,30 +296,3 @@ func TestStoredLinksOpenAndAreRemoved(t *testing.T) {
 		}
 	})
 }
-
-func TestTheAuditLogCountsWhatADeidentifiedLinkShows(t *testing.T) {
-	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
-		d := doors[0]
-		d.storeCT(first, patient)
-		d.store("us-multiframe-jpeg.dcm", dicom.JPEGBaseline8Bit, first, "2", patient) // held back
-		b := d.create(share.Request{Studies: []string{first}, Profile: "basic"})
-		study := "dicom-web/studies/" + d.open(b, "").Studies[0]
-		basic, err := d.projects.Open(d.Context(), "basic")
-		d.must(err)
-		for i, path := range []string{study + "/series/" + basic.Cleaner.UID(first+".1"), study} {
-			d.get(b, path+"/metadata", 200)
-			time.Sleep(time.Minute)
-			page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: first}, "", 1000)
-			d.must(err)
-			read := 0
-			for _, r := range page.Records {
-				if r.Operation == "WADO-RS" {
-					read += int(r.Instances)
-				}
-			}
-			if read != i+1 {
-				d.Errorf("after %d reads of one image, the log counts %d", i+1, read)
-			}
-		}
-	})
-}

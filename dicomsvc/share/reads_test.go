@@ -1,0 +1,108 @@
+package share_test
+
+import (
+	"bytes"
+	"os"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/share"
+	"osteon/dicomsvc/wrap"
+	"osteon/node/nodetest"
+)
+
+// wantReads gets a path, and checks how many more instances of a study the audit log counts.
+func (d *door) wantReads(b *browser, study, path string, code, want int) {
+	d.Helper()
+	counted := func() (n int) {
+		time.Sleep(time.Minute)
+		page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: study}, "", 1000)
+		d.must(err)
+		for _, r := range page.Records {
+			if r.Operation == "WADO-RS" {
+				n += int(r.Instances)
+			}
+		}
+		return n
+	}
+	before := counted()
+	d.get(b, path, code)
+	if got := counted() - before; got != want {
+		d.Errorf("%s: the log counts %d instances, want %d", path, got, want)
+	}
+}
+
+func TestTheAuditLogCountsWhatADeidentifiedLinkShows(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		d.storeCT(first, patient)
+		d.store("us-multiframe-jpeg.dcm", dicom.JPEGBaseline8Bit, first, "2", patient) // held back
+		b := d.create(share.Request{Studies: []string{first}, Profile: "basic"})
+		study := "dicom-web/studies/" + d.open(b, "").Studies[0]
+		basic, err := d.projects.Open(d.Context(), "basic")
+		d.must(err)
+		d.wantReads(b, first, study+"/series/"+basic.Cleaner.UID(first+".1")+"/metadata", 200, 1)
+		d.wantReads(b, first, study+"/metadata", 200, 1)
+	})
+}
+
+func TestTheAuditLogCountsOnlyTheInstancesInAnAnswer(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, first, "1", patient, func(set *dicom.Dataset) { set.Remove(dicom.PixelData) })
+		for _, n := range []string{"2", "3"} {
+			d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, first, n, patient)
+		}
+		for i, n := range []string{"1", "2", "3"} { // the levels of a slide
+			d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, second, n, patient, func(set *dicom.Dataset) {
+				set.SetStrings(dicom.SeriesInstanceUID, second+".1")
+				set.SetInt(dicom.TotalPixelMatrixColumns, 512>>i)
+				set.SetInt(dicom.TotalPixelMatrixRows, 512>>i)
+			})
+		}
+		for _, profile := range []string{"", "basic"} {
+			b := d.create(share.Request{Studies: []string{first}, Profile: profile})
+			study := "dicom-web/studies/" + d.open(b, "").Studies[0]
+			d.wantReads(b, first, study+"/thumbnail", 200, 1)
+			d.wantReads(b, first, study+"/rendered", 206, 2)
+			d.wantReads(b, first, study+"/pixeldata", 200, 2)
+			d.wantReads(b, first, study+"/metadata", 200, 3)
+
+			b = d.create(share.Request{Studies: []string{second}, Profile: profile})
+			slide := "dicom-web/studies/" + d.open(b, "").Studies[0]
+			d.wantReads(b, second, slide+"/thumbnail", 200, 1)
+			d.wantReads(b, second, slide+"/rendered", 200, 3)
+			d.wantReads(b, second, slide+"/bulkdata", 200, 3)
+		}
+	})
+}
+
+func TestTheAuditLogCountsEveryPageOfAnImportedFile(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		file, err := os.ReadFile("../wrap/testdata/jpeg.tif")
+		d.must(err)
+		o, err := wrap.New(wrap.Target{Patient: dicom.ItemWith(dicom.PatientID, patient)}, "scan.tif", bytes.NewReader(file), int64(len(file)))
+		d.must(err)
+		if o.Pages() < 2 {
+			d.Fatal("the file needs several pages")
+		}
+		archive := d.machine.Node().Archive()
+		for n := range o.Pages() {
+			page, err := o.Page(n + 1).Part10()
+			d.must(err)
+			_, syntax, body, err := dicom.ReadPart10(page)
+			d.must(err)
+			_, err = archive.Put(d.Context(), ingest.PutRequest{Principal: sender, TransferSyntaxUID: syntax, Body: body})
+			d.must(err)
+		}
+		d.must(archive.Backlog().AwaitStudy(d.Context(), o.StudyInstanceUID))
+		b := d.create(share.Request{Studies: []string{o.StudyInstanceUID}, Download: true})
+		d.open(b, "")
+		path := "dicom-web/studies/" + o.StudyInstanceUID + "/series/" + o.SeriesInstanceUID + "/instances/" + o.SOPInstanceUID
+		d.wantReads(b, o.StudyInstanceUID, path+"/original", 200, o.Pages())
+	})
+}
