@@ -100,13 +100,14 @@ func (rs renamings) follows(r renaming, former []catalog.PatientKey) bool {
 	})
 }
 
-// merged reports whether one or more merges lead from one patient to another. A missing issuer
-// matches any.
+// merged reports whether one or more merges lead from one patient to another. At either end, a
+// missing issuer matches any. Between two merges it does not, because both name patients exactly.
 func (rs renamings) merged(from, to catalog.PatientKey) bool {
 	reached := map[catalog.PatientKey]bool{}
 	for next := []catalog.PatientKey{from}; len(next) > 0; next = next[1:] {
 		for _, m := range rs.merges[next[0].ID] {
-			if !catalog.SameID(m.from, next[0]) || reached[m.to] {
+			continues := m.from == next[0] || next[0] == from && catalog.SameID(m.from, from)
+			if !continues || reached[m.to] {
 				continue
 			}
 			if catalog.SameID(m.to, to) {
