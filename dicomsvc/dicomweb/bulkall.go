@@ -8,7 +8,6 @@ import (
 	"iter"
 	"net/http"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -92,7 +91,7 @@ func (b *bulkList) plan() *problem {
 	hash := sha256.New()
 	instances, values := 0, 0
 	omitted := revisions{} // the instances without such values
-	for found, err := range b.server.archive.Headers(access.CountedLater(b.r.Context()), b.r.who, b.r.selection()) {
+	for found, err := range b.r.candidates(b.server.archive, b.r.selection()) {
 		if err != nil {
 			return failure(err)
 		}

@@ -81,11 +81,11 @@ func (g *rendering) render(ctx context.Context, n int) (image.Image, error) {
 }
 
 // chooseLevel replaces an image of a slide with the one of its series that suits the thumbnail best.
-func (g *rendering) chooseLevel(ctx context.Context, r *request) error {
+func (g *rendering) chooseLevel(r *request) error {
 	series := r.selection()
 	series.SeriesInstanceUIDs = []string{g.in.SeriesInstanceUID}
 	side := max(g.look.view.Columns, g.look.view.Rows)
-	for found, err := range g.server.archive.Headers(ctx, r.who, series) {
+	for found, err := range r.candidates(g.server.archive, series) {
 		if err != nil {
 			return err
 		}

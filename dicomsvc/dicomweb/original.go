@@ -31,7 +31,7 @@ func sendOriginal(s *Server, w http.ResponseWriter, r *request) *problem {
 	if !ok {
 		return newProblem(http.StatusNotFound, "the instance holds no imported file", "retrieve the instance itself, or its /rendered resource")
 	}
-	if bad := checkPages(s, r, in.SOPInstanceUID, wrap.LaterPages(header)); bad != nil {
+	if bad := checkPages(s, r, selection.SOPInstanceUIDs[0], wrap.LaterPages(header)); bad != nil {
 		return bad
 	}
 	return sendWrapped(s, w, r, in, file)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb/internal/layout"
 	"osteon/dicomsvc/pixel"
@@ -98,11 +97,11 @@ func (g *rendering) send(w http.ResponseWriter, r *request) *problem {
 func (g *rendering) open(r *request) *problem {
 	bad := notFound()
 	compared := map[string]bool{} // the series whose best level was tried
-	ctx := r.Context()
-	if r.instance == "" {
-		ctx = access.CountedLater(ctx)
+	headers := r.candidates(g.server.archive, r.selection())
+	if r.instance != "" {
+		headers = g.server.archive.Headers(r.Context(), r.who, r.selection())
 	}
-	for found, err := range g.server.archive.Headers(ctx, r.who, r.selection()) {
+	for found, err := range headers {
 		if err != nil {
 			return failure(err)
 		}
@@ -112,7 +111,7 @@ func (g *rendering) open(r *request) *problem {
 		}
 		if series := g.in.SeriesInstanceUID; r.instance == "" && isSlide(g.header) && !compared[series] {
 			compared[series] = true
-			if err := g.chooseLevel(ctx, r); err != nil {
+			if err := g.chooseLevel(r); err != nil {
 				return failure(err)
 			}
 		}

@@ -1,7 +1,6 @@
 package dicomweb
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -9,7 +8,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 )
@@ -59,9 +57,9 @@ func (s *Server) renderedAll(w http.ResponseWriter, r *request) *problem {
 
 // images yields every instance, open until the next one is asked for, or why it cannot be shown.
 // The rendering is nil only if the listing fails.
-func (a *renderedList) images(ctx context.Context) iter.Seq2[*rendering, *problem] {
+func (a *renderedList) images(headers iter.Seq2[*retrieve.Described, error]) iter.Seq2[*rendering, *problem] {
 	return func(yield func(*rendering, *problem) bool) {
-		for found, err := range a.server.archive.Headers(ctx, a.r.who, a.r.selection()) {
+		for found, err := range headers {
 			if err != nil {
 				yield(nil, failure(err))
 				return
@@ -94,7 +92,7 @@ func (a *renderedList) plan(form offer) *problem {
 	shown, why := 0, notFound()
 	a.status = http.StatusOK
 	omitted := revisions{}
-	for g, bad := range a.images(access.CountedLater(a.r.Context())) {
+	for g, bad := range a.images(a.r.candidates(a.server.archive, a.r.selection())) {
 		switch {
 		case bad == nil:
 			shown++
@@ -118,7 +116,7 @@ func (a *renderedList) plan(form offer) *problem {
 }
 
 func (a *renderedList) write(w io.Writer, parts *partWriter, gaps *leftOut) error {
-	for g, bad := range a.images(a.r.Context()) {
+	for g, bad := range a.images(a.server.archive.Headers(a.r.Context(), a.r.who, a.r.selection())) {
 		switch {
 		case bad == nil:
 			if err := g.writeParts(w, a.r, parts, nil, gaps); err != nil {

@@ -214,6 +214,7 @@ type request struct {
 
 	confirmed bool                          // query.Selection.Confirmed, for every listing of the request
 	filter    func(*retrieve.Instance) bool // query.Selection.Filter, likewise
+	uncounted bool                          // the audit log has no record of the candidates yet
 }
 
 // selection names what the path names.
@@ -305,10 +306,14 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, v *visit) (target
 	}
 	h.Set("Cache-Control", "private, no-cache")
 	h.Add("Vary", "Accept, Authorization")
-	return t, s.dispatch(w, &request{
+	req := &request{
 		Request: r, target: t, who: who, params: params,
 		accept: acceptOf(r, valuesOf(params, "accept")), root: s.rootOf(r),
-	})
+	}
+	if bad = s.dispatch(w, req); bad != nil {
+		req.recordUnsent(s.archive)
+	}
+	return t, bad
 }
 
 func (s *Server) dispatch(w http.ResponseWriter, r *request) *problem {

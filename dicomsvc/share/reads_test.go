@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
@@ -76,6 +77,29 @@ func TestTheAuditLogCountsOnlyTheInstancesInAnAnswer(t *testing.T) {
 			d.wantReads(b, second, slide+"/thumbnail", 200, 1)
 			d.wantReads(b, second, slide+"/rendered", 200, 3)
 			d.wantReads(b, second, slide+"/bulkdata", 200, 3)
+		}
+	})
+}
+
+func TestARefusedAnswerIsOnRecordUnderTheStoredStudy(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, first, "1", patient, func(set *dicom.Dataset) { set.Remove(dicom.PixelData) })
+		b := d.create(share.Request{Studies: []string{first}, Profile: "basic"})
+		study := "dicom-web/studies/" + d.open(b, "").Studies[0]
+		d.wantReads(b, first, study+"/thumbnail", 406, 0)
+		d.wantReads(b, first, study+"/rendered", 406, 0)
+		d.wantReads(b, first, study+"/pixeldata", 404, 0)
+		page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: first}, "", 1000)
+		d.must(err)
+		refused := 0
+		for _, r := range page.Records {
+			if r.Outcome == access.OutcomeNotSent && r.Operation == "WADO-RS" {
+				refused += int(r.Requests)
+			}
+		}
+		if refused != 3 {
+			d.Errorf("the log has %d of 3 refused requests: %+v", refused, page.Records)
 		}
 	})
 }
