@@ -72,7 +72,7 @@ func (rs renamings) unexplained() (studies []string) {
 		}
 	}
 	for r := range rs.firstArrival {
-		if !rs.moved(r) && !rs.follows(r, slices.Concat(former[r.shownIn], rs.movedTo[r.shownIn])) {
+		if !rs.moved(r) && !rs.follows(r, former[r.shownIn]) {
 			studies = append(studies, r.shownIn)
 		}
 	}
@@ -91,30 +91,37 @@ func (rs renamings) moved(r renaming) bool {
 
 // follows reports whether the renamed person was merged into the new patient, or is one of the
 // study's former patients. Neither explains a stranger who came under the new patient's own ID.
-func (rs renamings) follows(r renaming, former []catalog.PatientKey) bool {
+// named has the former patients as their instances name them, so perhaps without an issuer.
+func (rs renamings) follows(r renaming, named []catalog.PatientKey) bool {
 	if catalog.SameID(r.from, r.to) {
 		return false
 	}
-	return rs.merged(r.from, r.to) || slices.ContainsFunc(former, func(p catalog.PatientKey) bool {
-		return !catalog.SameID(p, r.to) && (catalog.SameID(p, r.from) || rs.merged(p, r.from) || rs.merged(r.from, p))
-	})
+	survivors := rs.survivors(r.from)
+	isFormer := func(p catalog.PatientKey) bool {
+		return !catalog.SameID(p, r.to) && (catalog.SameID(p, r.from) || slices.Contains(survivors, p) || mayName(r.from, rs.survivors(p)))
+	}
+	isNamed := func(p catalog.PatientKey) bool {
+		return isFormer(p) || !catalog.SameID(p, r.to) && mayName(p, survivors)
+	}
+	return slices.Contains(survivors, r.to) || slices.ContainsFunc(rs.movedTo[r.shownIn], isFormer) || slices.ContainsFunc(named, isNamed)
 }
 
-// merged reports whether one or more merges lead from one patient to another. At either end, a
+// mayName reports whether an instance that names p can be of one of some patients.
+func mayName(p catalog.PatientKey, patients []catalog.PatientKey) bool {
+	return slices.ContainsFunc(patients, func(q catalog.PatientKey) bool { return catalog.SameID(p, q) })
+}
+
+// survivors returns the patients to whom one or more merges lead from p. In the first merge a
 // missing issuer matches any. Between two merges it does not, because both name patients exactly.
-func (rs renamings) merged(from, to catalog.PatientKey) bool {
+func (rs renamings) survivors(p catalog.PatientKey) (list []catalog.PatientKey) {
 	reached := map[catalog.PatientKey]bool{}
-	for next := []catalog.PatientKey{from}; len(next) > 0; next = next[1:] {
+	for next := []catalog.PatientKey{p}; len(next) > 0; next = next[1:] {
 		for _, m := range rs.merges[next[0].ID] {
-			continues := m.from == next[0] || next[0] == from && catalog.SameID(m.from, from)
-			if !continues || reached[m.to] {
-				continue
+			continues := m.from == next[0] || next[0] == p && catalog.SameID(m.from, p)
+			if continues && !reached[m.to] {
+				reached[m.to], next, list = true, append(next, m.to), append(list, m.to)
 			}
-			if catalog.SameID(m.to, to) {
-				return true
-			}
-			reached[m.to], next = true, append(next, m.to)
 		}
 	}
-	return false
+	return list
 }

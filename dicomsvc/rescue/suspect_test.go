@@ -65,6 +65,7 @@ func TestTheReportNamesStudiesWhosePatientMayBeWrong(t *testing.T) {
 		"the merge led to another issuer":  {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B", "A@WEST")}, suspect: true, conflict: true},
 		"two merges only share an ID":      {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B", "C@WEST"), merge("C@SOUTH", "A@NORTH")}, suspect: true, conflict: true},
 		"a merge ends at a bare ID":        {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B", "C"), merge("C@SOUTH", "A@NORTH")}, suspect: true, conflict: true},
+		"the survivor has no issuer":       {change: movedNorth, objects: [][]byte{boris}, after: decisions{merge("B", "A")}, suspect: true, conflict: true},
 		"another ID":                       {change: corrected, objects: [][]byte{boris}, suspect: true, conflict: true},
 		"two people under one ID":          {change: corrected, objects: [][]byte{anna, encode("A", "BETA^BORIS", "19600606")}, suspect: true, conflict: true},
 		"the table knows the instance":     {change: moved, objects: [][]byte{boris}, newTable: true},
