@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -24,7 +25,7 @@ type revisions map[[sha256.Size]byte]bool
 func (r *request) candidates(from archive, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
 	return func(yield func(*retrieve.Described, error) bool) {
 		for found, err := range from.Headers(access.CountedLater(r.Context()), r.who, sel) {
-			r.uncounted = r.uncounted || err == nil
+			r.uncounted = !errors.Is(err, query.ErrIncomplete) // on record, and a new listing would wait
 			if !yield(found, err) {
 				return
 			}

@@ -82,13 +82,11 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 			var refused error
 			visit := func(in *retrieve.Instance) bool {
 				found = true
-				if sel.Filter != nil && !sel.Filter(in) {
-					return true
-				}
 				var allowed bool
 				allowed, refused = out.allows(ctx, in)
 				offered = offered || allowed
-				return refused == nil && (!allowed || yield(Offer{in, out}, nil))
+				wanted := allowed && (sel.Filter == nil || sel.Filter(in))
+				return refused == nil && (!wanted || yield(Offer{in, out}, nil))
 			}
 			named := len(sel.SOPInstanceUIDs) > 0
 			if !named { // all there are

@@ -3,6 +3,7 @@ package share_test
 import (
 	"bytes"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/share"
 	"osteon/dicomsvc/wrap"
 	"osteon/node/nodetest"
@@ -100,6 +103,23 @@ func TestARefusedAnswerIsOnRecordUnderTheStoredStudy(t *testing.T) {
 		}
 		if refused != 3 {
 			d.Errorf("the log has %d of 3 refused requests: %+v", refused, page.Records)
+		}
+	})
+}
+
+func TestAFilterThatLeavesNothingIsNotRecordedAsAMissingStudy(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		d.storeCT(first, patient)
+		none := query.Selection{StudyInstanceUIDs: []string{first}, Filter: func(*retrieve.Instance) bool { return false }}
+		for in, err := range d.machine.Node().Archive().Instances(d.Context(), sender, none) {
+			d.Errorf("got %v, %v", in, err)
+		}
+		time.Sleep(time.Minute)
+		page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: first}, "", 1000)
+		d.must(err)
+		if !slices.ContainsFunc(page.Records, func(r audit.Record) bool { return r.Outcome == access.OutcomeNotSent }) {
+			d.Errorf("got %+v", page.Records)
 		}
 	})
 }
