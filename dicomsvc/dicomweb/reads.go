@@ -25,7 +25,8 @@ type revisions map[[sha256.Size]byte]bool
 func (r *request) candidates(from archive, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
 	return func(yield func(*retrieve.Described, error) bool) {
 		for found, err := range from.Headers(access.CountedLater(r.Context()), r.who, sel) {
-			r.uncounted = !errors.Is(err, query.ErrIncomplete) // on record, and a new listing would wait
+			// ErrIncomplete is on record already, and a new listing would repeat the fetch.
+			r.uncounted = !errors.Is(err, query.ErrIncomplete)
 			if !yield(found, err) {
 				return
 			}

@@ -214,7 +214,7 @@ type request struct {
 
 	confirmed bool                          // query.Selection.Confirmed, for every listing of the request
 	filter    func(*retrieve.Instance) bool // query.Selection.Filter, likewise
-	uncounted bool                          // the audit log has no record of the candidates yet
+	uncounted bool                          // recordUnsent must list again if the request fails
 }
 
 // selection names what the path names.

@@ -91,7 +91,7 @@ func (rs renamings) moved(r renaming) bool {
 
 // follows reports whether the renamed person was merged into the new patient, or is one of the
 // study's former patients. Neither explains a stranger who came under the new patient's own ID.
-// named has the former patients as their instances name them, so perhaps without an issuer.
+// named lists the former patients as their instances name them. An issuer may be missing there.
 func (rs renamings) follows(r renaming, named []catalog.PatientKey) bool {
 	if catalog.SameID(r.from, r.to) {
 		return false
@@ -106,7 +106,7 @@ func (rs renamings) follows(r renaming, named []catalog.PatientKey) bool {
 	return slices.Contains(survivors, r.to) || slices.ContainsFunc(rs.movedTo[r.shownIn], isFormer) || slices.ContainsFunc(named, isNamed)
 }
 
-// mayName reports whether an instance that names p can be of one of some patients.
+// mayName reports whether an instance that names p may belong to one of the patients.
 func mayName(p catalog.PatientKey, patients []catalog.PatientKey) bool {
 	return slices.ContainsFunc(patients, func(q catalog.PatientKey) bool { return catalog.SameID(p, q) })
 }
