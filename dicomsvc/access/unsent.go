@@ -55,14 +55,41 @@ func (r *Request) hold(ctx context.Context, trail Trail, record Record) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.held != nil {
-		read := record
-		*r.held = append(*r.held, func(sent bool) {
-			if !sent {
-				read.Outcome, read.Failed, read.Instances, read.Bytes = OutcomeNotSent, true, 0, 0
-			}
-			trail.Record(context.WithoutCancel(ctx), read)
-		})
+	if r.held == nil {
+		return false
 	}
-	return r.held != nil
+	ctx = context.WithoutCancel(ctx)
+	read, unsent := record, record
+	unsent.Outcome, unsent.Failed, unsent.Instances, unsent.Bytes = OutcomeNotSent, true, 0, 0
+	*r.held = append(*r.held, func(sent bool) {
+		if !sent {
+			read = unsent
+		}
+		trail.Record(ctx, read)
+	})
+	if read.Instances > 0 {
+		r.partial = &partialRead{trail, unsent}
+	}
+	return true
+}
+
+// A partialRead is the further record for an answer that lacks a counted instance.
+type partialRead struct {
+	trail  Trail
+	record Record
+}
+
+// RecordPartial says that the answer to the request of ctx lacks an instance of its held reads. The
+// study and the patient of those reads get one further record, with OutcomeNotSent.
+func RecordPartial(ctx context.Context) {
+	r, ok := ctx.Value(requestKey{}).(*Request)
+	if !ok {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.partial; p != nil {
+		r.partial, p.record.Continues = nil, true
+		p.trail.Record(context.WithoutCancel(ctx), p.record)
+	}
 }

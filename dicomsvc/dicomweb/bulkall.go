@@ -154,7 +154,7 @@ func (b *bulkList) write(w io.Writer, parts *partWriter) error {
 		if err != nil {
 			return err
 		}
-		if err := b.instance(w, parts, found); err != nil {
+		if err := b.gaps.watch(parts, func() error { return b.instance(w, parts, found) }); err != nil {
 			return err
 		}
 	}

@@ -119,7 +119,7 @@ func (a *renderedList) write(w io.Writer, parts *partWriter, gaps *leftOut) erro
 	for g, bad := range a.images(a.server.archive.Headers(a.r.Context(), a.r.who, a.r.selection())) {
 		switch {
 		case bad == nil:
-			if err := g.writeParts(w, a.r, parts, nil, gaps); err != nil {
+			if err := gaps.watch(parts, func() error { return g.writeParts(w, a.r, parts, nil, gaps) }); err != nil {
 				return err
 			}
 		case bad.cause != nil:

@@ -3,6 +3,7 @@ package share_test
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
@@ -106,6 +107,7 @@ func (d *door) storeCT(study, patient string) string {
 type browser struct {
 	share.NewLink
 	secret  string
+	accept  string // the default is */*
 	cookies []*http.Cookie
 }
 
@@ -119,7 +121,7 @@ func (d *door) create(q share.Request) *browser {
 
 func (d *door) ask(b *browser, method, path, body string) *httptest.ResponseRecorder {
 	r := httptest.NewRequestWithContext(d.Context(), method, "https://images.test"+share.Path+b.ID+"/"+path, strings.NewReader(body))
-	r.Header.Set("Accept", "*/*")
+	r.Header.Set("Accept", cmp.Or(b.accept, "*/*"))
 	for _, c := range b.cookies {
 		r.AddCookie(c)
 	}

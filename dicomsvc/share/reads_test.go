@@ -2,6 +2,7 @@ package share_test
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"slices"
 	"testing"
@@ -36,6 +37,22 @@ func (d *door) wantReads(b *browser, study, path string, code, want int) {
 	d.get(b, path, code)
 	if got := counted() - before; got != want {
 		d.Errorf("%s: the log counts %d instances, want %d", path, got, want)
+	}
+}
+
+// wantUnsent checks how many WADO requests for a study are on record with instances not sent.
+func (d *door) wantUnsent(study string, want int) {
+	d.Helper()
+	page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: study}, "", 1000)
+	d.must(err)
+	got := 0
+	for _, r := range page.Records {
+		if r.Outcome == access.OutcomeNotSent && r.Operation == "WADO-RS" {
+			got += int(r.Requests)
+		}
+	}
+	if got != want {
+		d.Errorf("the log has %d such requests, want %d: %+v", got, want, page.Records)
 	}
 }
 
@@ -93,16 +110,45 @@ func TestARefusedAnswerIsOnRecordUnderTheStoredStudy(t *testing.T) {
 		d.wantReads(b, first, study+"/thumbnail", 406, 0)
 		d.wantReads(b, first, study+"/rendered", 406, 0)
 		d.wantReads(b, first, study+"/pixeldata", 404, 0)
-		page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: first}, "", 1000)
-		d.must(err)
-		refused := 0
-		for _, r := range page.Records {
-			if r.Outcome == access.OutcomeNotSent && r.Operation == "WADO-RS" {
-				refused += int(r.Requests)
+		d.wantUnsent(first, 3)
+	})
+}
+
+func TestAnImageThatDoesNotDecodeIsOnRecordAsNotSent(t *testing.T) {
+	const decoded = `multipart/related; type="application/octet-stream"; transfer-syntax=` + dicom.ExplicitVRLittleEndian
+	accepts := map[string]string{"/rendered": "image/png", "/pixeldata": decoded, "/bulkdata": decoded}
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d, studies := doors[0], 0
+		check := func(profile, resource string, code int, sound ...bool) {
+			studies++
+			study := fmt.Sprintf("%s.%d", first, studies)
+			for i := range sound {
+				d.store("ct-small.dcm", dicom.RLELossless, study, fmt.Sprint(i+1), patient, func(set *dicom.Dataset) {
+					if !sound[i] {
+						set.SetInt(dicom.Rows, 1000) // more than the frame holds
+					}
+				})
 			}
+			b := d.create(share.Request{Studies: []string{study}, Profile: profile})
+			path := "dicom-web/studies/" + d.open(b, "").Studies[0] + resource
+			b.accept = accepts[resource]
+			read, unsent := len(sound), 0
+			if !slices.Contains(sound, true) {
+				read = 0
+			}
+			if slices.Contains(sound, false) {
+				unsent = 1
+			}
+			d.wantReads(b, study, path, code, read)
+			d.wantUnsent(study, unsent)
 		}
-		if refused != 3 {
-			d.Errorf("the log has %d of 3 refused requests: %+v", refused, page.Records)
+		for _, profile := range []string{"", "basic"} {
+			for resource := range accepts {
+				check(profile, resource, 200, true, true)
+				check(profile, resource, 200, true, false, false)
+				check(profile, resource, 200, false, true)
+			}
+			check(profile, "/rendered", 406, false, false)
 		}
 	})
 }
