@@ -35,7 +35,7 @@ type Request struct {
 	read    tally              // what the Trail has got of the study that was read last
 	patient catalog.PatientKey // under whom that study was read last, if known
 	held    *heldReads         // nil unless HoldReads is in force
-	partial *partialRead       // what RecordPartial has yet to record
+	partial *heldRead          // what RecordPartial has yet to record
 }
 
 type requestKey struct{}

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -57,5 +58,25 @@ func TestAMoveBetweenTwoListingsPutsBothPatientsOnRecord(t *testing.T) {
 	}
 	if got := trail.records; len(got) != 2 || got[0].Patient.ID != "A" || got[1].Patient.ID != "B" || got[0].Instances+got[1].Instances != 1 {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestAPartialAnswerGetsOneFurtherRecordUnlessItIsRefused(t *testing.T) {
+	for sent, want := range map[bool][]string{true: {"success", OutcomeNotSent}, false: {OutcomeNotSent}} {
+		trail, request := &keptTrail{}, &Request{}
+		guard, ctx := New(Config{Trail: trail, Now: time.Now}), WithRequest(t.Context(), request)
+		request.HoldReads()
+		call := guard.call(catalog.Principal{Kind: catalog.PrincipalPerson}, Retrieve)
+		call.Read(ctx, "1.2", 100)
+		RecordPartial(ctx)
+		request.SettleReads(sent)
+		RecordPartial(ctx)
+		var got []string
+		for _, r := range trail.records {
+			got = append(got, r.Outcome)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("sent %t: got %q, want %q", sent, got, want)
+		}
 	}
 }

@@ -24,8 +24,23 @@ func countsReads(ctx context.Context) bool {
 	return ctx.Value(undisclosedKey{}) == nil && ctx.Value(countedLaterKey{}) == nil
 }
 
-// heldReads has a function for each record that waits for SettleReads.
-type heldReads []func(sent bool)
+// A heldRead is a record that waits for SettleReads.
+type heldRead struct {
+	ctx    context.Context
+	trail  Trail
+	record Record
+	extra  bool // RecordPartial added it, so a refusal drops it
+}
+
+// unsent returns the read with OutcomeNotSent and without counts.
+func (h heldRead) unsent() heldRead {
+	h.record.Outcome, h.record.Failed, h.record.Instances, h.record.Bytes = OutcomeNotSent, true, 0, 0
+	return h
+}
+
+func (h heldRead) pass() { h.trail.Record(context.WithoutCancel(h.ctx), h.record) }
+
+type heldReads []heldRead
 
 // HoldReads keeps the request's successful reads from the Trail until SettleReads.
 func (r *Request) HoldReads() {
@@ -42,8 +57,12 @@ func (r *Request) SettleReads(sent bool) {
 	if r.held == nil {
 		return
 	}
-	for _, settle := range *r.held {
-		settle(sent)
+	for _, read := range *r.held {
+		if sent {
+			read.pass()
+		} else if !read.extra {
+			read.unsent().pass()
+		}
 	}
 	r.held = nil
 }
@@ -58,25 +77,12 @@ func (r *Request) hold(ctx context.Context, trail Trail, record Record) bool {
 	if r.held == nil {
 		return false
 	}
-	ctx = context.WithoutCancel(ctx)
-	read, unsent := record, record
-	unsent.Outcome, unsent.Failed, unsent.Instances, unsent.Bytes = OutcomeNotSent, true, 0, 0
-	*r.held = append(*r.held, func(sent bool) {
-		if !sent {
-			read = unsent
-		}
-		trail.Record(ctx, read)
-	})
-	if read.Instances > 0 {
-		r.partial = &partialRead{trail, unsent}
+	read := heldRead{ctx: ctx, trail: trail, record: record}
+	*r.held = append(*r.held, read)
+	if record.Instances > 0 {
+		r.partial = &read
 	}
 	return true
-}
-
-// A partialRead is the further record for an answer that lacks a counted instance.
-type partialRead struct {
-	trail  Trail
-	record Record
 }
 
 // RecordPartial says that the answer to the request of ctx lacks an instance of its held reads. The
@@ -88,8 +94,15 @@ func RecordPartial(ctx context.Context) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p := r.partial; p != nil {
-		r.partial, p.record.Continues = nil, true
-		p.trail.Record(context.WithoutCancel(ctx), p.record)
+	if r.partial == nil {
+		return
+	}
+	read := r.partial.unsent()
+	r.partial = nil
+	read.extra, read.record.Continues = true, false // the request counts under each outcome
+	if r.held != nil {
+		*r.held = append(*r.held, read)
+	} else {
+		read.pass()
 	}
 }

@@ -141,6 +141,11 @@ func TestAnImageThatDoesNotDecodeIsOnRecordAsNotSent(t *testing.T) {
 			}
 			d.wantReads(b, study, path, code, read)
 			d.wantUnsent(study, unsent)
+			for range 3 { // one burst
+				d.get(b, path, code)
+			}
+			time.Sleep(time.Minute)
+			d.wantUnsent(study, 4*unsent)
 		}
 		for _, profile := range []string{"", "basic"} {
 			for resource := range accepts {
