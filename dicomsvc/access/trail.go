@@ -35,7 +35,6 @@ type Request struct {
 	read    tally              // what the Trail has got of the study that was read last
 	patient catalog.PatientKey // under whom that study was read last, if known
 	held    *heldReads         // nil unless HoldReads is in force
-	partial *heldRead          // what RecordPartial has yet to record
 }
 
 type requestKey struct{}
@@ -209,6 +208,9 @@ func (c *Call) Read(ctx context.Context, study string, size int64) {
 	if study == read.study {
 		read.instances++
 		read.bytes += size
+		if ctx.Value(countedSinglyKey{}) != nil {
+			c.auditRead(ctx)
+		}
 		return
 	}
 	c.auditRead(ctx)

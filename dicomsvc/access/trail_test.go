@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"time"
 
@@ -61,22 +60,17 @@ func TestAMoveBetweenTwoListingsPutsBothPatientsOnRecord(t *testing.T) {
 	}
 }
 
-func TestAPartialAnswerGetsOneFurtherRecordUnlessItIsRefused(t *testing.T) {
-	for sent, want := range map[bool][]string{true: {"success", OutcomeNotSent}, false: {OutcomeNotSent}} {
-		trail, request := &keptTrail{}, &Request{}
-		guard, ctx := New(Config{Trail: trail, Now: time.Now}), WithRequest(t.Context(), request)
-		request.HoldReads()
-		call := guard.call(catalog.Principal{Kind: catalog.PrincipalPerson}, Retrieve)
-		call.Read(ctx, "1.2", 100)
-		RecordPartial(ctx)
-		request.SettleReads(sent)
-		RecordPartial(ctx)
-		var got []string
-		for _, r := range trail.records {
-			got = append(got, r.Outcome)
+func TestAListingThatIsCountedSinglyIsOnRecordBeforeItEnds(t *testing.T) {
+	trail := &keptTrail{}
+	guard, ctx := New(Config{Trail: trail, Now: time.Now}), CountedSingly(WithRequest(t.Context(), &Request{}))
+	call := guard.call(catalog.Principal{}, Retrieve)
+	for i, size := range []int64{100, 7, 3000} {
+		call.Read(ctx, "1.2", size)
+		if got := trail.records; len(got) != i+1 || got[i].Instances != 1 || got[i].Bytes != size {
+			t.Fatalf("after instance %d: %+v", i+1, got)
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("sent %t: got %q, want %q", sent, got, want)
-		}
+	}
+	if call.auditEnd(ctx, call.Record); len(trail.records) != 3 {
+		t.Errorf("the end counted again: %+v", trail.records)
 	}
 }

@@ -19,28 +19,21 @@ func CountedLater(ctx context.Context) context.Context {
 	return context.WithValue(ctx, countedLaterKey{}, true)
 }
 
+type countedSinglyKey struct{}
+
+// CountedSingly returns a context for a listing that advances only as its instances leave. The
+// Trail then gets each count at once, and not when the listing ends.
+func CountedSingly(ctx context.Context) context.Context {
+	return context.WithValue(ctx, countedSinglyKey{}, true)
+}
+
 // countsReads reports whether the Trail gets the instances that a call lists.
 func countsReads(ctx context.Context) bool {
 	return ctx.Value(undisclosedKey{}) == nil && ctx.Value(countedLaterKey{}) == nil
 }
 
-// A heldRead is a record that waits for SettleReads.
-type heldRead struct {
-	ctx    context.Context
-	trail  Trail
-	record Record
-	extra  bool // RecordPartial added it, so a refusal drops it
-}
-
-// unsent returns the read with OutcomeNotSent and without counts.
-func (h heldRead) unsent() heldRead {
-	h.record.Outcome, h.record.Failed, h.record.Instances, h.record.Bytes = OutcomeNotSent, true, 0, 0
-	return h
-}
-
-func (h heldRead) pass() { h.trail.Record(context.WithoutCancel(h.ctx), h.record) }
-
-type heldReads []heldRead
+// heldReads has a function for each record that waits for SettleReads.
+type heldReads []func(sent bool)
 
 // HoldReads keeps the request's successful reads from the Trail until SettleReads.
 func (r *Request) HoldReads() {
@@ -57,12 +50,8 @@ func (r *Request) SettleReads(sent bool) {
 	if r.held == nil {
 		return
 	}
-	for _, read := range *r.held {
-		if sent {
-			read.pass()
-		} else if !read.extra {
-			read.unsent().pass()
-		}
+	for _, settle := range *r.held {
+		settle(sent)
 	}
 	r.held = nil
 }
@@ -74,35 +63,14 @@ func (r *Request) hold(ctx context.Context, trail Trail, record Record) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.held == nil {
-		return false
-	}
-	read := heldRead{ctx: ctx, trail: trail, record: record}
-	*r.held = append(*r.held, read)
-	if record.Instances > 0 {
-		r.partial = &read
-	}
-	return true
-}
-
-// RecordPartial says that the answer to the request of ctx lacks an instance of its held reads. The
-// study and the patient of those reads get one further record, with OutcomeNotSent.
-func RecordPartial(ctx context.Context) {
-	r, ok := ctx.Value(requestKey{}).(*Request)
-	if !ok {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.partial == nil {
-		return
-	}
-	read := r.partial.unsent()
-	r.partial = nil
-	read.extra, read.record.Continues = true, false // the request counts under each outcome
 	if r.held != nil {
-		*r.held = append(*r.held, read)
-	} else {
-		read.pass()
+		read := record
+		*r.held = append(*r.held, func(sent bool) {
+			if !sent {
+				read.Outcome, read.Failed, read.Instances, read.Bytes = OutcomeNotSent, true, 0, 0
+			}
+			trail.Record(context.WithoutCancel(ctx), read)
+		})
 	}
+	return r.held != nil
 }

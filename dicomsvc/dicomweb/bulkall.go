@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/http"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -18,7 +19,7 @@ import (
 // frame. Like instances they are looked at first, and sent all or not at all, but for frames that
 // would have to be decoded and cannot be.
 func (s *Server) bulkAll(w http.ResponseWriter, r *request) *problem {
-	all := &bulkList{server: s, r: r, frames: map[string]offer{}}
+	all := &bulkList{server: s, r: r, frames: map[string]offer{}, chosen: revisions{}}
 	if bad := all.plan(); bad != nil {
 		return bad
 	}
@@ -35,6 +36,7 @@ type bulkList struct {
 	r      *request
 	frames map[string]offer // how compressed pixel data are sent, by syntax
 	inner  string           // media type of the first part
+	chosen revisions        // the instances that have such values
 	etag   string
 	gaps   *leftOut
 }
@@ -90,7 +92,6 @@ func (b *bulkList) inFrames(v bulkValue) bool {
 func (b *bulkList) plan() *problem {
 	hash := sha256.New()
 	instances, values := 0, 0
-	omitted := revisions{} // the instances without such values
 	for found, err := range b.r.candidates(b.server.archive, b.r.selection()) {
 		if err != nil {
 			return failure(err)
@@ -109,8 +110,8 @@ func (b *bulkList) plan() *problem {
 				b.inner = media
 			}
 		}
-		if values == before {
-			omitted[found.Instance.Revision()] = true
+		if values > before {
+			b.chosen[found.Instance.Revision()] = true
 		}
 		fmt.Fprintf(hash, "%s %x\n", found.Instance.SOPInstanceUID, found.Instance.Revision())
 	}
@@ -122,7 +123,7 @@ func (b *bulkList) plan() *problem {
 	}
 	fmt.Fprint(hash, b.r.root, b.inner)
 	b.etag = weak(etagOf(hash.Sum(nil), string(b.r.resource)+"s"))
-	return b.r.countAllBut(b.server.archive, omitted)
+	return b.r.countIfBodiless(b.server.archive, b.chosen, b.etag)
 }
 
 // accept settles the media type of a value.
@@ -150,11 +151,11 @@ func (b *bulkList) accept(v bulkValue, syntax string) (string, *problem) {
 }
 
 func (b *bulkList) write(w io.Writer, parts *partWriter) error {
-	for found, err := range b.server.archive.Headers(b.r.Context(), b.r.who, b.r.selection()) {
+	for found, err := range b.r.countedHeaders(b.server.archive, b.chosen, parts) {
 		if err != nil {
 			return err
 		}
-		if err := b.gaps.watch(parts, func() error { return b.instance(w, parts, found) }); err != nil {
+		if err := b.instance(w, parts, found); err != nil {
 			return err
 		}
 	}
@@ -200,11 +201,8 @@ func (b *bulkList) instance(w io.Writer, parts *partWriter, found *retrieve.Desc
 
 // writeFrames sends the pixel data of in, a part for each frame.
 func (b *bulkList) writeFrames(w io.Writer, parts *partWriter, in *retrieve.Instance) error {
-	form, ok := b.frames[in.TransferSyntaxUID]
-	if !ok {
-		return fmt.Errorf("%w: an instance in another transfer syntax has just arrived; try again", status.ErrConflict)
-	}
 	one := *b.r
+	one.Request = one.WithContext(access.Undisclosed(one.Context())) // its first part counts the instance
 	one.study, one.series, one.instance = in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID
 	p, bad := b.server.openPixels(&one, in)
 	switch {
@@ -218,5 +216,5 @@ func (b *bulkList) writeFrames(w io.Writer, parts *partWriter, in *retrieve.Inst
 		return fmt.Errorf("%w: %s", status.ErrUnavailable, bad.what)
 	}
 	defer p.obj.Close()
-	return p.writeFrames(w, &one, parts, form, nil, p.table.Len(), b.gaps)
+	return p.writeFrames(w, &one, parts, b.frames[in.TransferSyntaxUID], nil, p.table.Len(), b.gaps)
 }

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/pixel"
 )
 
@@ -22,19 +21,6 @@ type leftOut struct {
 	r      *request
 	frames int
 	why    error // of the first
-	unsent bool  // an instance has no part in the answer
-}
-
-// watch runs write, which sends one instance. It tells the audit log as soon as the answer has
-// parts and lacks a whole instance. An answer without any part is refused, and recorded as such.
-func (l *leftOut) watch(parts *partWriter, write func() error) error {
-	sent, missing := parts.n, l.frames
-	err := write()
-	l.unsent = l.unsent || parts.n == sent && l.frames > missing
-	if l.unsent && parts.n > 0 {
-		access.RecordPartial(l.r.Context())
-	}
-	return err
 }
 
 // add notes a frame that is left out. The client is told while the header is not sent; an answer with a gap is not one to be kept.

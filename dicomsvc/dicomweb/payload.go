@@ -36,10 +36,18 @@ func weak(tag string) string { return "W/" + tag }
 // notModified answers 304 when the client has what etag names (RFC 9110 §13.1.2).
 func notModified(w http.ResponseWriter, r *request, etag string) bool {
 	w.Header().Set("ETag", etag)
+	if !r.hasCopy(etag) {
+		return false
+	}
+	w.WriteHeader(http.StatusNotModified)
+	return true
+}
+
+// hasCopy reports whether the client says that it has the answer with this entity tag.
+func (r *request) hasCopy(etag string) bool {
 	for held := range strings.SplitSeq(strings.Join(r.Header.Values("If-None-Match"), ","), ",") {
 		held = strings.TrimSpace(held)
 		if held == "*" || held != "" && strings.TrimPrefix(held, "W/") == strings.TrimPrefix(etag, "W/") {
-			w.WriteHeader(http.StatusNotModified)
 			return true
 		}
 	}

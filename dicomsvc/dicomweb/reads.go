@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/http"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/query"
@@ -15,13 +16,15 @@ import (
 // This file serves the answers that hold only some of the instances that their path names. Their
 // handlers choose among the candidates, and then have the audit log count what they chose.
 
-var errChosenChanged = fmt.Errorf("%w: the study changed while an image was chosen; ask again", status.ErrUnavailable)
+var errChosenChanged = fmt.Errorf("%w: the study changed after its images were chosen; ask again", status.ErrUnavailable)
 
 // revisions is a set of instances. Their UIDs would not do, because two originals can share one.
 type revisions map[[sha256.Size]byte]bool
 
+func (s revisions) has(in *retrieve.Instance) bool { return s[in.Revision()] }
+
 // candidates yields headers that the audit log does not count. Before a handler sends anything of
-// them, it must call countAllBut or countOnly.
+// them, it must call countOnly, or list them again with countedHeaders.
 func (r *request) candidates(from archive, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
 	return func(yield func(*retrieve.Described, error) bool) {
 		for found, err := range from.Headers(access.CountedLater(r.Context()), r.who, sel) {
@@ -44,34 +47,96 @@ func (r *request) recordUnsent(from archive) {
 	}
 }
 
-// countAllBut takes some instances out of the request's further listings, and records the read of
-// all others.
-func (r *request) countAllBut(from archive, omitted revisions) *problem {
-	r.uncounted = false
-	if len(omitted) > 0 {
-		r.filter = func(in *retrieve.Instance) bool { return !omitted[in.Revision()] }
-	}
-	for _, err := range from.Instances(r.Context(), r.who, r.selection()) {
-		if err != nil {
-			return failure(err)
+// A readCounter has the audit log count instances one by one, in the order of their listing. It
+// steps through a listing of its own, because only a Source knows what its instances stand for.
+type readCounter struct {
+	r      *request
+	wanted [sha256.Size]byte
+	next   func() (*retrieve.Instance, error, bool)
+	stop   func() // must be called; it ends the listing
+}
+
+func (r *request) newCounter(from archive) *readCounter {
+	c, sel := &readCounter{r: r}, r.selection()
+	sel.Filter = c.wants
+	c.next, c.stop = iter.Pull2(from.Instances(access.CountedSingly(r.Context()), r.who, sel))
+	return c
+}
+
+func (c *readCounter) wants(in *retrieve.Instance) bool { return in.Revision() == c.wanted }
+
+// count records the read of an instance. It fails if that instance was deleted, corrected or
+// replaced since it was chosen, because the record could then name another patient.
+func (c *readCounter) count(chosen *retrieve.Instance) error {
+	c.wanted, c.r.uncounted = chosen.Revision(), false
+	for {
+		in, err, ok := c.next()
+		if !ok {
+			return errChosenChanged
 		}
+		if err != nil || c.wants(in) { // a Source of another program may ignore the filter
+			return err
+		}
+	}
+}
+
+// countOnly records the read of the one instance in an answer.
+func (r *request) countOnly(from archive, chosen *retrieve.Instance) *problem {
+	counter := r.newCounter(from)
+	defer counter.stop()
+	if err := counter.count(chosen); err != nil {
+		return failure(err)
 	}
 	return nil
 }
 
-// countOnly records the read of one instance. It fails if that instance was corrected or replaced
-// since it was chosen, because the record could then name another patient.
-func (r *request) countOnly(from archive, chosen *retrieve.Instance) *problem {
+// countIfBodiless records all chosen instances if the answer will have no parts, as for HEAD or
+// for a client that has a copy.
+func (r *request) countIfBodiless(from archive, chosen revisions, etag string) *problem {
+	if r.Method != http.MethodHead && !r.hasCopy(etag) {
+		return nil
+	}
 	r.uncounted = false
-	sel, revision := r.selection(), chosen.Revision()
-	sel.Filter = func(in *retrieve.Instance) bool { return in.Revision() == revision }
+	sel, missing := r.selection(), len(chosen)
+	sel.Filter = chosen.has
 	for in, err := range from.Instances(r.Context(), r.who, sel) {
 		if err != nil {
 			return failure(err)
 		}
-		if sel.Filter(in) { // a Source of another program may ignore the filter
-			return nil
+		if chosen.has(in) {
+			missing--
 		}
 	}
-	return failure(errChosenChanged)
+	if missing > 0 {
+		return failure(errChosenChanged)
+	}
+	return nil
+}
+
+// countedHeaders yields the headers of the chosen instances. The audit log counts an instance as
+// its first part begins. The listing fails if a chosen instance is gone.
+func (r *request) countedHeaders(from archive, chosen revisions, parts *partWriter) iter.Seq2[*retrieve.Described, error] {
+	return func(yield func(*retrieve.Described, error) bool) {
+		counter := r.newCounter(from)
+		defer counter.stop()
+		sel, missing := r.selection(), len(chosen)
+		sel.Filter = chosen.has
+		for found, err := range r.candidates(from, sel) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if !chosen.has(found.Instance) {
+				continue
+			}
+			missing--
+			parts.beforeNext = func() error { return counter.count(found.Instance) }
+			if !yield(found, nil) {
+				return
+			}
+		}
+		if missing > 0 {
+			yield(nil, errChosenChanged)
+		}
+	}
 }

@@ -18,6 +18,7 @@ type renderedList struct {
 	r      *request
 	look   look
 	etag   string
+	shown  revisions
 	// status is 206 when some instances have no image that can be made: reports and videos for instance.
 	status int
 	// large counts those that are too large.
@@ -41,7 +42,7 @@ func (s *Server) renderedAll(w http.ResponseWriter, r *request) *problem {
 		return newProblem(http.StatusNotAcceptable, "the images of several instances cannot be sent in the requested media types",
 			`ask for a multipart/related of image/jpeg or image/png`)
 	}
-	all := &renderedList{server: s, r: r, look: look}
+	all := &renderedList{server: s, r: r, look: look, shown: revisions{}}
 	if bad := all.plan(form); bad != nil {
 		return bad
 	}
@@ -89,17 +90,15 @@ func (a *renderedList) image(found *retrieve.Described, yield func(*rendering, *
 // plan finds out what can be shown.
 func (a *renderedList) plan(form offer) *problem {
 	hash := sha256.New()
-	shown, why := 0, notFound()
+	why := notFound()
 	a.status = http.StatusOK
-	omitted := revisions{}
 	for g, bad := range a.images(a.r.candidates(a.server.archive, a.r.selection())) {
 		switch {
 		case bad == nil:
-			shown++
+			a.shown[g.in.Revision()] = true
 			fmt.Fprintf(hash, "%s %x\n", g.in.SOPInstanceUID, revision(g.in))
 		case g != nil && unseen(bad):
 			why, a.status = bad, http.StatusPartialContent
-			omitted[g.in.Revision()] = true
 			if bad.status == http.StatusRequestEntityTooLarge {
 				a.large++
 			}
@@ -107,27 +106,25 @@ func (a *renderedList) plan(form offer) *problem {
 			return bad
 		}
 	}
-	if shown == 0 {
+	if len(a.shown) == 0 {
 		return why
 	}
 	fmt.Fprint(hash, a.r.root, a.status)
 	a.etag = weak(etagOf(hash.Sum(nil), a.look.tag(nil, form)))
-	return a.r.countAllBut(a.server.archive, omitted)
+	return a.r.countIfBodiless(a.server.archive, a.shown, a.etag)
 }
 
 func (a *renderedList) write(w io.Writer, parts *partWriter, gaps *leftOut) error {
-	for g, bad := range a.images(a.server.archive.Headers(a.r.Context(), a.r.who, a.r.selection())) {
+	for g, bad := range a.images(a.r.countedHeaders(a.server.archive, a.shown, parts)) {
 		switch {
 		case bad == nil:
-			if err := gaps.watch(parts, func() error { return g.writeParts(w, a.r, parts, nil, gaps) }); err != nil {
+			if err := g.writeParts(w, a.r, parts, nil, gaps); err != nil {
 				return err
 			}
 		case bad.cause != nil:
 			return bad.cause
-		case !unseen(bad):
+		default:
 			return fmt.Errorf("%w: %s", status.ErrUnavailable, bad.what)
-		case a.status == http.StatusOK:
-			return fmt.Errorf("%w: an instance that cannot be shown arrived meanwhile", status.ErrConflict)
 		}
 	}
 	return gaps.end(a.server, parts)

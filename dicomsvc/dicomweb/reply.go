@@ -125,6 +125,8 @@ type partWriter struct {
 	boundary string
 	inner    string // media type of the parts
 	n        int
+	// beforeNext, if set, runs once before the next part. Its error keeps that part back.
+	beforeNext func() error
 }
 
 func (m *partWriter) contentType() string {
@@ -143,6 +145,12 @@ func (m *partWriter) document(w io.Writer, body []byte) error {
 
 // part begins a part; location is the URL of what it holds or empty, size its length or negative.
 func (m *partWriter) part(w io.Writer, contentType, location string, size int64) error {
+	if before := m.beforeNext; before != nil {
+		m.beforeNext = nil
+		if err := before(); err != nil {
+			return err
+		}
+	}
 	var b strings.Builder
 	if m.n > 0 {
 		b.WriteString("\r\n")

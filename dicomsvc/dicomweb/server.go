@@ -212,15 +212,14 @@ type request struct {
 	accept acceptable
 	root   string // absolute URL of the service, without a slash at the end
 
-	confirmed bool                          // query.Selection.Confirmed, for every listing of the request
-	filter    func(*retrieve.Instance) bool // query.Selection.Filter, likewise
-	uncounted bool                          // recordUnsent must list again if the request fails
+	confirmed bool // query.Selection.Confirmed, for every listing of the request
+	uncounted bool // recordUnsent must list again if the request fails
 }
 
 // selection names what the path names.
 func (r *request) selection() query.Selection {
 	sel := query.Selection{Original: slices.ContainsFunc(r.params, func(p parameter) bool { return p.name == "original" && p.value != "false" })}
-	sel.Confirmed, sel.Filter = r.confirmed, r.filter
+	sel.Confirmed = r.confirmed
 	for _, level := range []struct {
 		to  *[]string
 		uid string

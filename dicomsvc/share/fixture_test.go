@@ -108,6 +108,7 @@ type browser struct {
 	share.NewLink
 	secret  string
 	accept  string // the default is */*
+	has     string // sent as If-None-Match
 	cookies []*http.Cookie
 }
 
@@ -122,6 +123,7 @@ func (d *door) create(q share.Request) *browser {
 func (d *door) ask(b *browser, method, path, body string) *httptest.ResponseRecorder {
 	r := httptest.NewRequestWithContext(d.Context(), method, "https://images.test"+share.Path+b.ID+"/"+path, strings.NewReader(body))
 	r.Header.Set("Accept", cmp.Or(b.accept, "*/*"))
+	r.Header.Set("If-None-Match", b.has)
 	for _, c := range b.cookies {
 		r.AddCookie(c)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,24 +21,27 @@ import (
 )
 
 // wantReads gets a path, and checks how many more instances of a study the audit log counts.
-func (d *door) wantReads(b *browser, study, path string, code, want int) {
+// It returns the bytes that the log counts for them.
+func (d *door) wantReads(b *browser, study, path string, code, want int) int64 {
 	d.Helper()
-	counted := func() (n int) {
+	counted := func() (n int, size int64) {
 		time.Sleep(time.Minute)
 		page, err := d.machine.Node().Audit().List(d.Context(), audit.Filter{Study: study}, "", 1000)
 		d.must(err)
 		for _, r := range page.Records {
 			if r.Operation == "WADO-RS" {
-				n += int(r.Instances)
+				n, size = n+int(r.Instances), size+r.Bytes
 			}
 		}
-		return n
+		return n, size
 	}
-	before := counted()
+	before, sizeBefore := counted()
 	d.get(b, path, code)
-	if got := counted() - before; got != want {
-		d.Errorf("%s: the log counts %d instances, want %d", path, got, want)
+	after, sizeAfter := counted()
+	if after-before != want {
+		d.Errorf("%s: the log counts %d instances, want %d", path, after-before, want)
 	}
+	return sizeAfter - sizeBefore
 }
 
 // wantUnsent checks how many WADO requests for a study are on record with instances not sent.
@@ -101,6 +105,26 @@ func TestTheAuditLogCountsOnlyTheInstancesInAnAnswer(t *testing.T) {
 	})
 }
 
+func TestAClientsCopyCountsAndHEADDoesNot(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d, heads := doors[0], 0
+		d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, first, "1", patient, func(set *dicom.Dataset) { set.Remove(dicom.PixelData) })
+		for _, n := range []string{"2", "3"} {
+			d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, first, n, patient)
+		}
+		for _, profile := range []string{"", "basic"} {
+			for _, resource := range []string{"/rendered", "/pixeldata"} {
+				b := d.create(share.Request{Studies: []string{first}, Profile: profile})
+				path := "dicom-web/studies/" + d.open(b, "").Studies[0] + resource
+				b.has = d.ask(b, "HEAD", path, "").Header().Get("ETag")
+				heads++
+				d.wantReads(b, first, path, 304, 2)
+				d.wantUnsent(first, heads)
+			}
+		}
+	})
+}
+
 func TestARefusedAnswerIsOnRecordUnderTheStoredStudy(t *testing.T) {
 	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
 		d := doors[0]
@@ -114,7 +138,7 @@ func TestARefusedAnswerIsOnRecordUnderTheStoredStudy(t *testing.T) {
 	})
 }
 
-func TestAnImageThatDoesNotDecodeIsOnRecordAsNotSent(t *testing.T) {
+func TestAnImageThatDoesNotDecodeIsNotCounted(t *testing.T) {
 	const decoded = `multipart/related; type="application/octet-stream"; transfer-syntax=` + dicom.ExplicitVRLittleEndian
 	accepts := map[string]string{"/rendered": "image/png", "/pixeldata": decoded, "/bulkdata": decoded}
 	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
@@ -124,6 +148,7 @@ func TestAnImageThatDoesNotDecodeIsOnRecordAsNotSent(t *testing.T) {
 			study := fmt.Sprintf("%s.%d", first, studies)
 			for i := range sound {
 				d.store("ct-small.dcm", dicom.RLELossless, study, fmt.Sprint(i+1), patient, func(set *dicom.Dataset) {
+					set.SetStrings(dicom.ImageComments, strings.Repeat("x", 2000-300*i)) // each has a size of its own
 					if !sound[i] {
 						set.SetInt(dicom.Rows, 1000) // more than the frame holds
 					}
@@ -132,26 +157,25 @@ func TestAnImageThatDoesNotDecodeIsOnRecordAsNotSent(t *testing.T) {
 			b := d.create(share.Request{Studies: []string{study}, Profile: profile})
 			path := "dicom-web/studies/" + d.open(b, "").Studies[0] + resource
 			b.accept = accepts[resource]
-			read, unsent := len(sound), 0
-			if !slices.Contains(sound, true) {
-				read = 0
+			read, size, unsent := 0, int64(0), 0
+			for in, err := range d.machine.Node().Archive().Instances(d.Context(), sender, query.Selection{StudyInstanceUIDs: []string{study}}) {
+				if d.must(err); sound[in.SeriesInstanceUID[len(in.SeriesInstanceUID)-1]-'1'] {
+					read, size = read+1, size+in.Size
+				}
 			}
-			if slices.Contains(sound, false) {
+			if read == 0 {
 				unsent = 1
 			}
-			d.wantReads(b, study, path, code, read)
-			d.wantUnsent(study, unsent)
-			for range 3 { // one burst
-				d.get(b, path, code)
+			if got := d.wantReads(b, study, path, code, read); got != size {
+				d.Errorf("%s of %v: the log counts %d bytes, want %d", resource, sound, got, size)
 			}
-			time.Sleep(time.Minute)
-			d.wantUnsent(study, 4*unsent)
+			d.wantUnsent(study, unsent)
 		}
 		for _, profile := range []string{"", "basic"} {
 			for resource := range accepts {
 				check(profile, resource, 200, true, true)
 				check(profile, resource, 200, true, false, false)
-				check(profile, resource, 200, false, true)
+				check(profile, resource, 200, false, true, false, true)
 			}
 			check(profile, "/rendered", 406, false, false)
 		}
