@@ -7,11 +7,20 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-const slowestShown = 15
+const (
+	slowestShown = 15
+	// The summary repeats the last messagesShown messages of a failed test, up to messageWidth each.
+	messagesShown = 10
+	messageWidth  = 300
+)
+
+// firstLine matches the first line of each message that a test has logged.
+var firstLine = regexp.MustCompile(`(?m)^    \S+\.go:\d+: .*`)
 
 // event is one line of go test -json (go doc cmd/test2json).
 type event struct {
@@ -25,7 +34,8 @@ type report struct {
 	output         map[string]map[string][]string // of unfinished tests, by package and test
 	passed, failed int
 	skipped        []string
-	finished       []event // top-level tests
+	lastWords      []string // of the failed tests, whose causes would drown in the logs of their nodes
+	finished       []event  // top-level tests
 }
 
 func newReport(w io.Writer) *report {
@@ -75,6 +85,11 @@ func (r *report) endTest(e event, output string) {
 	case "fail":
 		r.failed++
 		fmt.Fprint(r.w, output)
+		r.lastWords = append(r.lastWords, fmt.Sprintf("failed: %s %s\n", e.Package, e.Test))
+		messages := firstLine.FindAllString(output, -1)
+		for _, m := range messages[max(0, len(messages)-messagesShown):] {
+			r.lastWords = append(r.lastWords, fmt.Sprintf("%.*s\n", messageWidth, m))
+		}
 	case "skip":
 		r.skipped = append(r.skipped, output)
 	}
@@ -102,6 +117,6 @@ func (r *report) summarize() {
 	for _, e := range r.finished[:min(slowestShown, len(r.finished))] {
 		fmt.Fprintf(r.w, "%6.0f s  %s %s\n", e.Elapsed, e.Package, e.Test)
 	}
-	fmt.Fprint(r.w, strings.Join(r.skipped, ""))
+	fmt.Fprint(r.w, strings.Join(r.skipped, ""), strings.Join(r.lastWords, ""))
 	fmt.Fprintf(r.w, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, len(r.skipped))
 }

@@ -57,3 +57,19 @@ func TestReportShowsFailuresSkipsAndUnfinishedTests(t *testing.T) {
 		t.Errorf("the report has the output of a test that passed:\n%s", out.String())
 	}
 }
+
+func TestTheSummaryRepeatsWhyATestFailed(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out)
+	err := r.read(strings.NewReader(`
+		{"Action":"output","Package":"p","Test":"TestB","Output":"    b_test.go:7: got 1, want 2\n"}
+		{"Action":"output","Package":"p","Test":"TestB","Output":"    ring_test.go:9: the node said\n"}
+		{"Action":"output","Package":"p","Test":"TestB","Output":"        node.go:1: chatter\n"}
+		{"Action":"fail","Package":"p","Test":"TestB"}`))
+	out.Reset()
+	r.summarize()
+	const want = "failed: p TestB\n    b_test.go:7: got 1, want 2\n    ring_test.go:9: the node said\n0 passed"
+	if err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("got %q, %v; want it to hold %q", out.String(), err, want)
+	}
+}
