@@ -65,8 +65,8 @@ func (r *request) newCounter(from archive) *readCounter {
 
 func (c *readCounter) wants(in *retrieve.Instance) bool { return in.Revision() == c.wanted }
 
-// count records the read of an instance. It fails if that instance was deleted, corrected or
-// replaced since it was chosen, because the record could then name another patient.
+// count records the read of an instance. It fails if the listing no longer has the revision that
+// was chosen, because the record could then name another patient.
 func (c *readCounter) count(chosen *retrieve.Instance) error {
 	c.wanted, c.r.uncounted = chosen.Revision(), false
 	for {

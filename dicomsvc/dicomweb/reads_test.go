@@ -54,8 +54,8 @@ func TestAnImageThatChangedSinceItWasChosenDoesNotLeave(t *testing.T) {
 	}
 }
 
-// listed is an archive of instances that are told apart by the first byte of their digests.
-type listed struct {
+// numbered is an archive of instances that are told apart by the first byte of their digests.
+type numbered struct {
 	archive
 	headers, instances []byte
 	counted            []byte
@@ -63,7 +63,7 @@ type listed struct {
 
 func instanceNumbered(n byte) *retrieve.Instance { return &retrieve.Instance{Digest: [32]byte{n}} }
 
-func (l *listed) Instances(_ context.Context, _ dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error] {
+func (l *numbered) Instances(_ context.Context, _ dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error] {
 	return func(yield func(*retrieve.Instance, error) bool) {
 		for _, n := range l.instances {
 			if in := instanceNumbered(n); sel.Filter(in) {
@@ -75,7 +75,7 @@ func (l *listed) Instances(_ context.Context, _ dicomsvc.Principal, sel query.Se
 	}
 }
 
-func (l *listed) Headers(context.Context, dicomsvc.Principal, query.Selection) iter.Seq2[*retrieve.Described, error] {
+func (l *numbered) Headers(context.Context, dicomsvc.Principal, query.Selection) iter.Seq2[*retrieve.Described, error] {
 	return func(yield func(*retrieve.Described, error) bool) {
 		for _, n := range l.headers {
 			if !yield(&retrieve.Described{Instance: instanceNumbered(n)}, nil) {
@@ -96,7 +96,7 @@ func TestAStudyThatChangesDuringAnAnswerCountsWhatLeft(t *testing.T) {
 		"a deletion after a header's read": {[]byte{2, 4, 6}, []byte{2, 6}, []byte{2}, errChosenChanged},
 	} {
 		r := &request{Request: httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)}
-		from, parts := &listed{headers: c.headers, instances: c.instances}, &partWriter{}
+		from, parts := &numbered{headers: c.headers, instances: c.instances}, &partWriter{}
 		var failed error
 		for _, err := range r.countedHeaders(from, chosen, parts) {
 			for frame := 0; frame < 2 && err == nil; frame++ {
@@ -115,7 +115,7 @@ func TestAStudyThatChangesDuringAnAnswerCountsWhatLeft(t *testing.T) {
 func TestACopyOfAStudyThatHasJustChangedIsNotConfirmed(t *testing.T) {
 	r := &request{Request: httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)}
 	r.Header.Set("If-None-Match", `"a"`)
-	bad := r.countIfBodiless(&listed{instances: []byte{1, 3}}, revisions{{1}: true, {2}: true}, `"a"`)
+	bad := r.countIfBodiless(&numbered{instances: []byte{1, 3}}, revisions{{1}: true, {2}: true}, `"a"`)
 	if bad == nil || bad.status != http.StatusServiceUnavailable {
 		t.Errorf("got %+v", bad)
 	}
