@@ -84,17 +84,26 @@ func (r *report) endTest(e event, output string) {
 		}
 	case "fail":
 		r.failed++
-		fmt.Fprint(r.w, output)
-		r.lastWords = append(r.lastWords, fmt.Sprintf("failed: %s %s\n", e.Package, e.Test))
-		messages := firstLine.FindAllString(output, -1)
-		for _, m := range messages[max(0, len(messages)-messagesShown):] {
-			r.lastWords = append(r.lastWords, fmt.Sprintf("%.*s\n", messageWidth, m))
-		}
+		r.showFailure(e.Package, e.Test, output)
 	case "skip":
 		r.skipped = append(r.skipped, output)
 	}
 	if !strings.Contains(e.Test, "/") {
 		r.finished = append(r.finished, e)
+	}
+}
+
+// showFailure prints the output of a test that failed or never finished, and keeps its last
+// messages for the summary. test is empty for the package's own output.
+func (r *report) showFailure(pkg, test, output string) {
+	fmt.Fprint(r.w, output)
+	if test == "" {
+		return
+	}
+	r.lastWords = append(r.lastWords, fmt.Sprintf("did not pass: %s %s\n", pkg, test))
+	messages := firstLine.FindAllString(output, -1)
+	for _, m := range messages[max(0, len(messages)-messagesShown):] {
+		r.lastWords = append(r.lastWords, fmt.Sprintf("%.*s\n", messageWidth, m))
 	}
 }
 
@@ -104,7 +113,7 @@ func (r *report) endPackage(e event, tests map[string][]string) {
 	switch own := tests[""]; {
 	case e.Action == "fail":
 		for _, test := range slices.Backward(slices.Sorted(maps.Keys(tests))) {
-			fmt.Fprint(r.w, strings.Join(tests[test], ""))
+			r.showFailure(e.Package, test, strings.Join(tests[test], ""))
 		}
 	case e.Action == "pass" && len(own) > 0:
 		fmt.Fprint(r.w, own[len(own)-1])

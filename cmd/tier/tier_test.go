@@ -48,7 +48,7 @@ func TestReportShowsFailuresSkipsAndUnfinishedTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.summarize()
-	for _, want := range []string{"got 1, want 2", "needs root", "panic: timed out", "panic: in another goroutine", "2 passed, 1 failed, 1 skipped"} {
+	for _, want := range []string{"got 1, want 2", "needs root", "panic: timed out", "did not pass: p TestD", "panic: in another goroutine", "2 passed, 1 failed, 1 skipped"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, out.String())
 		}
@@ -68,7 +68,7 @@ func TestTheSummaryRepeatsWhyATestFailed(t *testing.T) {
 		{"Action":"fail","Package":"p","Test":"TestB"}`))
 	out.Reset()
 	r.summarize()
-	const want = "failed: p TestB\n    b_test.go:7: got 1, want 2\n    ring_test.go:9: the node said\n0 passed"
+	const want = "did not pass: p TestB\n    b_test.go:7: got 1, want 2\n    ring_test.go:9: the node said\n0 passed"
 	if err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, %v; want it to hold %q", out.String(), err, want)
 	}
