@@ -53,12 +53,16 @@ func TestEitherOfTwoSitesKilled(t *testing.T) {
 		dead := r.site(site)
 		alive := r.without(dead)
 		r.leader(r.nodes)
+		known := noiseInstance(int(l.study.Load()), 1, int(l.number.Add(1)), 4096, seed)
+		l.ledger.sent(known)
+		r.mustStore(alive[0], known)
 		for _, n := range r.nodes {
 			r.eventually("node "+n.ID+" stores", func() bool { return l.acksAfter(n, began) >= 10*(i+1) })
 		}
 		l.expect(false, dead...)
 		killed := time.Now()
 		r.kill(dead...)
+		l.resend(known) // as a scanner does whose response was lost with the site
 		for _, n := range alive {
 			r.eventually("node "+n.ID+" goes on storing", func() bool { return l.acksAfter(n, killed) >= 30 })
 			first, _ := l.firstAck(n, killed)

@@ -28,8 +28,11 @@ const (
 	// One in largeEvery instances does not fit into what waits for a partner: its partner may die in the middle.
 	largeEvery = 40
 	largeBytes = 2 << 20
-	// stallMax is the promise for live nodes.
+	// stallMax is the default of ack.wait, which bounds a store at a live node.
 	stallMax = 2 * time.Second
+	// partnerPatience is how long a large instance waits for a silent partner while it arrives.
+	// It is the default of erasure.Ack.SecondAfter.
+	partnerPatience = 500 * time.Millisecond
 )
 
 // requestPatience is far above every promise. A request that takes longer counts as failed.
@@ -175,6 +178,8 @@ type request struct {
 	start, end time.Time
 	err        error // at a node that was to serve
 	excused    bool  // the node was not to serve: it may have been stopped while it answered
+
+	limit time.Duration // of a store, when its time is judged at full length
 }
 
 func (s request) took() time.Duration { return s.end.Sub(s.start) }
@@ -265,22 +270,31 @@ func (l *load) pause(d time.Duration) bool {
 	}
 }
 
-func (l *load) next(rng *rand.Rand) instance {
+// resend has the next free node store an instance again.
+func (l *load) resend(in instance) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.again = append(l.again, in)
+}
+
+// next returns an instance, and how long its store may take after a kill. A node that knows an
+// instance first asks the ring whether it was deleted, so only the limit of P2 holds for a resend.
+func (l *load) next(rng *rand.Rand) (instance, time.Duration) {
 	l.mu.Lock()
 	if n := len(l.again); n > 0 {
 		in := l.again[n-1]
 		l.again = l.again[:n-1]
 		l.mu.Unlock()
-		return in
+		return in, responseMax
 	}
 	l.mu.Unlock()
 	number := int(l.number.Add(1))
 	study := int(l.study.Load()) + rng.IntN(studiesAtOnce)
-	size := 2048 + rng.IntN(40_000)
+	size, limit := 2048+rng.IntN(40_000), stallMax
 	if rng.IntN(largeEvery) == 0 {
-		size = largeBytes
+		size, limit = largeBytes, stallMax+partnerPatience
 	}
-	return noiseInstance(study, 1, number, size, l.seed)
+	return noiseInstance(study, 1, number, size, l.seed), limit
 }
 
 // storer keeps one association with a node and stores one instance after the other.
@@ -298,16 +312,14 @@ func (l *load) storer(n *testNode, rng *rand.Rand) {
 			drop()
 			continue
 		}
-		in := l.next(rng)
+		in, limit := l.next(rng)
 		l.ledger.sent(in)
-		s := request{node: n, kind: "store", start: time.Now()}
+		s := request{node: n, kind: "store", start: time.Now(), limit: limit}
 		client, s.err = l.store(client, n, in)
 		s.end = time.Now()
 		if s.err != nil {
 			drop()
-			l.mu.Lock()
-			l.again = append(l.again, in)
-			l.mu.Unlock()
+			l.resend(in)
 			if l.ctx.Err() != nil {
 				return
 			}

@@ -374,9 +374,9 @@ func (l *load) judge(t *testing.T, began time.Time) {
 		if s.took() > worst[s.kind].took() && l.isUp(s.node) {
 			worst[s.kind] = s
 		}
-		if over := l.canary.worst(s.start, s.end); judgesTime && s.kind == "store" && !s.excused && s.took() > span(responseMax, stallMax)+2*over {
+		if over := l.canary.worst(s.start, s.end); judgesTime && s.kind == "store" && !s.excused && s.took() > span(responseMax, s.limit)+2*over {
 			t.Errorf("store at %s took %s, more than %s (the machine delayed a bare fsync by %s)",
-				s.node.ID, s.took().Round(time.Millisecond), span(responseMax, stallMax), over.Round(time.Millisecond))
+				s.node.ID, s.took().Round(time.Millisecond), span(responseMax, s.limit), over.Round(time.Millisecond))
 		}
 	}
 	sent, acked := l.ledger.count()
