@@ -139,19 +139,23 @@ func (m *migrationRun) must(name string, flags ...string) string {
 	return r.out
 }
 
-// await polls the progress until it is as wanted.
+// await polls the progress until it is as wanted. It gives up only when the job has stood still for
+// ringPatience, so that the machine's speed does not decide.
 func (m *migrationRun) await(what string, ok func(migrate.Status) bool) (p migrate.Status) {
 	m.t.Helper()
-	began := time.Now()
-	for patience := newPatience(ringPatience); ; time.Sleep(100 * time.Millisecond) {
+	began, furthest := time.Now(), int64(0)
+	for patience := newPatience(ringPatience); ; time.Sleep(250 * time.Millisecond) {
 		r := m.command("status", "--json")
 		p = migrate.Status{}
 		if r.code == exitOK && json.Unmarshal([]byte(r.out), &p) == nil && ok(p) {
 			m.t.Logf("%s: after %.1f s", what, time.Since(began).Seconds())
 			return p
 		}
+		if done := p.Studies + p.Copied; done > furthest {
+			furthest, patience = done, newPatience(ringPatience)
+		}
 		if patience.over() {
-			m.t.Fatalf("%s: not so after %s\n%s%s", what, ringPatience, r.out, r.err)
+			m.t.Fatalf("%s: not so, and no progress for %s\n%s%s", what, ringPatience, r.out, r.err)
 		}
 	}
 }
@@ -246,9 +250,14 @@ func TestMigrationFromOrthanc(t *testing.T) {
 	}
 	m.notCopied(studies[oldStudies-1])
 
-	// At this rate the copy would take a minute, so the faults below meet it half-way.
-	m.must("start", "--rate", "8KB")
-	m.await("all studies are listed and some copied", func(p migrate.Status) bool { return p.Studies == oldStudies && p.Copied > 0 })
+	// Only with the whole list does the job copy the oldest studies last. It would not wait for a
+	// slow listing, so its hours are closed until then.
+	later := time.Now().Add(12 * time.Hour)
+	m.must("start", "--hours", later.Format("15:04-")+later.Add(time.Minute).Format("15:04"))
+	m.await("all studies are listed", func(p migrate.Status) bool { return p.Studies == oldStudies && p.State == migrate.OutsideHours })
+	// At this rate the copy would take two minutes, so the faults below meet it half-way.
+	m.must("start", "--hours", "always", "--rate", "4KB")
+	m.await("some studies are copied", func(p migrate.Status) bool { return p.Copied > 0 })
 	m.must("pause")
 	r.awaitApplied(r.nodes...)
 	m.listsAll("while paused", r.nodes[1], uids)
@@ -264,7 +273,7 @@ func TestMigrationFromOrthanc(t *testing.T) {
 	m.must("resume")
 	goesOn := func(what string) migrate.Status {
 		before := m.await("the node answers", func(migrate.Status) bool { return true })
-		return m.await(what, func(p migrate.Status) bool { return p.Copied >= before.Copied+10 })
+		return m.await(what, func(p migrate.Status) bool { return p.Copied >= min(before.Copied+10, oldStudies-1) })
 	}
 	copier := goesOn("the copy goes on after the pause").Node
 	i := slices.IndexFunc(r.nodes, func(n *testNode) bool { return r.awaitReady(n).Node == copier })

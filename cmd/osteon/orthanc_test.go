@@ -83,10 +83,10 @@ func (o *orthanc) start(nodes []*testNode) {
 	o.process = exec.Command(path, file)
 	o.process.Env = append(os.Environ(), "TCP_NODELAY=1") // DCMTK otherwise waits 40 ms for each message
 	said := speaks(o.t, o.process)
-	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+	for patience := newPatience(ringPatience); ; time.Sleep(50 * time.Millisecond) {
 		if _, err := o.ask(http.MethodGet, "/system", nil); err == nil {
 			return
-		} else if time.Now().After(deadline) {
+		} else if patience.over() {
 			o.t.Fatalf("Orthanc does not answer: %v\n%s", err, said.bytes())
 		}
 	}
