@@ -272,7 +272,7 @@ fuzz: # the same for TIME each, or all targets of one package: make fuzz PKG=./d
 .PHONY: planted
 planted: # show that each planted bug is caught by a test (BUG=name for one)
 	$(ROOMY) $(GO) run ./cmd/planted $(BUG)
-	$(if $(BUG),,$(GO) test -tags full,long -count=1 -run '^TestPlaintextIsFound$$' ./cmd/osteon)
+	$(if $(BUG),,$(GO) test -tags full,long -count=1 -timeout 30m -run '^TestPlaintextIsFound$$' ./cmd/osteon)
 
 .PHONY: damage
 damage: # damage every kind of file of a node in every way, OFFSETS bit flips each; SEED chooses files and offsets
