@@ -23,7 +23,7 @@ TESTFLAGS := -exec 'env -u GOGC -u GOMEMLIMIT' -count=1
 # go test links a test binary anew at each run, unless the binary is kept in a directory.
 KEEP := -o build/tests/ -ldflags=-s
 # The slowest packages come first, so that the quick ones run while those wait.
-PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./internal/... ./node/... ./raft/...
+PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
 RACE_SHORT := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal dul dimse) ./raft/local
 RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./node \
 	$(addprefix ./dicomsvc/,hl7/inbox hl7/outbox route dispatch migrate)

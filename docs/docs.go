@@ -1,13 +1,9 @@
 // Package docs embeds the manual, so that a node can show it in a hospital without internet.
 package docs
 
-import (
-	"embed"
+import "embed"
 
-	"osteon/internal/manual"
-)
-
+// Pages holds the manual's pages in Markdown.
+//
 //go:embed *.md guide/*.md
-var pages embed.FS
-
-func init() { manual.Pages = pages }
+var Pages embed.FS

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"osteon/internal/dense"
+	"osteon/erasure/dense"
 )
 
 // The data region of a dense pack holds pieces (package dense). Its manifest lists every instance

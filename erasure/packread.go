@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/erasure/stripe"
-	"osteon/internal/dense"
 )
 
 // Source is where one shard of a pack can be read.

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
-	"osteon/internal/dense"
 )
 
 // sharedPacks are the packs that are open for more than one reader. The instances of a study are read one by one, a few at a time: each of them would

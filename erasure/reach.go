@@ -3,9 +3,9 @@ package erasure
 import (
 	"context"
 
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/internal/dense"
 )
 
 // Reaches reports whether the holder of a shard can read its header, trailer and first block.

@@ -156,12 +156,9 @@ var rooms = map[string]int{
 	"erasure":      4,
 	"raft/catalog": 4,
 
-	"internal/studyindex": 2,
-	"internal/manual":     0,
-	"internal/memo":       0,
-	"internal/seed":       0,
-	"internal/smallpack":  2,
-	"internal/dense":      2,
+	"raft/studyindex": 2,
+	"erasure/memo":    0,
+	"erasure/dense":   2,
 
 	"dicomsvc/deid/internal/mp4":  0,
 	"dicomsvc/wrap/internal/bmp":  0,
@@ -390,6 +387,20 @@ func TestImportsGoDown(t *testing.T) {
 			if engine != "" && allowed != nil && !contains(allowed, s.pkg) {
 				t.Errorf("%s imports %s: only %v may", s.path, path, allowed)
 			}
+		}
+	}
+}
+
+func TestTheTopLevelHasNoOtherFolder(t *testing.T) {
+	// Git ignores bin and build, where make puts its results.
+	allowed := []string{"bench", "bin", "build", "cmd", "deploy", "dicomsvc", "docs", "erasure", "node", "raft", "testdata"}
+	entries, err := os.ReadDir(filepath.Join("..", ".."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		if e.IsDir() && !strings.HasPrefix(e.Name(), ".") && !contains(allowed, e.Name()) {
+			t.Errorf("the top level has the folder %s: move it below one of %v", e.Name(), allowed)
 		}
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // This file tells the index where the matches of a filter can be. It mirrors filter.matches, which

@@ -10,8 +10,8 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 var (

@@ -14,8 +14,8 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // A Request asks for one page of the studies that meet all its conditions. Texts match without

@@ -11,7 +11,7 @@ import (
 
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // A term is one typed word, in the forms that the fields of a row need.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 func TestTypedWords(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // A pool holds the studies that a search chooses from.

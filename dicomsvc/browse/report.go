@@ -8,8 +8,8 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // reportClasses are the SOP classes that can hold a physician's report. The value is true if an

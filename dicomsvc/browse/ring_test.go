@@ -19,11 +19,11 @@ import (
 	"osteon/dicomsvc/internal/label"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/node"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
+	"osteon/raft/studyindex"
 )
 
 var reader = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "reader"}

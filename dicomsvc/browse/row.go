@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // A Study is one line of the list. Dates, times and names are in DICOM's forms.

@@ -11,8 +11,8 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // A source reads studies from the catalog and this node's backlog.

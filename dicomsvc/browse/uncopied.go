@@ -7,8 +7,8 @@ import (
 
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/status"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // This file joins the index of the uncopied studies to that of the stored ones.

@@ -4,7 +4,7 @@ import (
 	"io"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/dense"
+	"osteon/erasure/dense"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest/corpus"
-	"osteon/internal/dense"
+	"osteon/erasure/dense"
 )
 
 type denseBytes struct{ bytes.Buffer }

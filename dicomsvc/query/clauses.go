@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
+	"osteon/raft/studyindex"
 )
 
 // Clauses returns conditions that every stored study within the limits meets. They let the index

@@ -10,7 +10,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
-	"osteon/internal/dense"
+	"osteon/erasure/dense"
 )
 
 // undescribedBytesMax is the largest object whose encoded frames a dense pack codes although the manifest

@@ -6,7 +6,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure/compress"
-	"osteon/internal/memo"
+	"osteon/erasure/memo"
 	"osteon/raft/catalog"
 )
 

@@ -14,8 +14,8 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
-	"osteon/internal/dense"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )

@@ -10,7 +10,6 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
-	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -278,7 +277,7 @@ func (p *compressionPass) choose(ctx context.Context, study string, tried map[pl
 }
 
 // narrows reports whether small packs get fewer shards.
-func (p *compressionPass) narrows() bool { return p.sealer.cfg.Catalog.Reached(smallpack.Edition) }
+func (p *compressionPass) narrows() bool { return p.sealer.cfg.Catalog.Reached(catalog.EditionNarrow) }
 
 // compression returns the reseal that compresses a pack, or nil if mayCompress refuses it. A small
 // pack is narrowed only as far as it already is, because fewer shards survive fewer lost nodes.

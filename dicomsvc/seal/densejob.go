@@ -10,8 +10,8 @@ import (
 
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
-	"osteon/internal/dense"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )

@@ -11,8 +11,8 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/dense"
 	"osteon/erasure/plant"
-	"osteon/internal/dense"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )

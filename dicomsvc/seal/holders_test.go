@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 )
 
@@ -44,8 +43,8 @@ func TestOneHolderSealsAStudy(t *testing.T) {
 func TestCopiesOfATinyPackAreNotResealed(t *testing.T) {
 	nodes := ringOf(3, 3, 3)
 	j := resealJudge{nodes: nodes, plan: planned(t, nodes, place.SurviveSiteNode), bytes: 1 << 30}
-	for size, due := range map[int64]bool{smallpack.TinyBytes: false, smallpack.TinyBytes + 1: true} {
-		if got := j.due([]catalog.StudyPack{packIn(1, smallpack.Narrow(j.plan, 1), size, 0)}); (got != nil) != due {
+	for size, due := range map[int64]bool{256 << 10: false, 256<<10 + 1: true} {
+		if got := j.due([]catalog.StudyPack{packIn(1, place.Narrow(j.plan, 1), size, 0)}); (got != nil) != due {
 			t.Errorf("three copies of %d bytes: got %+v", size, got)
 		}
 	}
@@ -56,7 +55,7 @@ func TestTinyPacksAreSearchedRarely(t *testing.T) {
 	j := &resealJudge{nodes: nodes, plan: planned(t, nodes, place.SurviveSiteNode)}
 	survey := Survey{judges: map[place.Survive]*resealJudge{"": j}}
 	for _, size := range []int64{1, 1 << 30} { // the sample of a group can have any size
-		sample, now := packIn(1, smallpack.Narrow(j.plan, 1), size, 0).Pack, time.Now()
+		sample, now := packIn(1, place.Narrow(j.plan, 1), size, 0).Pack, time.Now()
 		r, days := resealer{found: true}, []int{}
 		for day := range 12 {
 			if survey.mayBeDue(&sample, r.cleared.IsZero()) {
@@ -86,7 +85,7 @@ func TestCompressionJudgesThePackThatItWrites(t *testing.T) {
 	site, siteNode := planned(t, nodes, place.SurviveSite), planned(t, nodes, place.SurviveSiteNode)
 	for name, test := range map[string]struct{ old, wide place.Plan }{
 		"nine shards stay nine":   {site, site},
-		"three copies stay three": {smallpack.Narrow(siteNode, 1), siteNode},
+		"three copies stay three": {place.Narrow(siteNode, 1), siteNode},
 	} {
 		p := packIn(1, test.old, 100, 0)
 		r := compression(&p.Pack, test.wide, nodes, true)

@@ -6,7 +6,6 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
-	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 )
 
@@ -26,9 +25,9 @@ type renewal struct {
 	bytesBefore int64
 }
 
-// narrow is smallpack.Narrow within the bound of a renewal, which may be nil.
+// narrow is place.Narrow within the bound of a renewal, which may be nil.
 func (r *renewal) narrow(wide place.Plan, bytes int64) place.Plan {
-	if plan := smallpack.Narrow(wide, bytes); r == nil || plan.Geometry.N() >= r.shardsMin {
+	if plan := place.Narrow(wide, bytes); r == nil || plan.Geometry.N() >= r.shardsMin {
 		return plan
 	}
 	return wide
@@ -111,7 +110,7 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 // wastesSpace reports whether a new pack would be a tenth smaller.
 func (j *resealJudge) wastesSpace(p *catalog.StudyPack) bool {
 	saves := func(g place.Geometry) bool { return 10*g.N()*p.Geometry.K <= 9*p.Geometry.N()*g.K }
-	return saves(j.plan.Geometry) && saves(smallpack.Narrow(j.plan, p.ReceivedBytes()-p.ManifestSize-p.Dead.Bytes).Geometry)
+	return saves(j.plan.Geometry) && saves(place.Narrow(j.plan, p.ReceivedBytes()-p.ManifestSize-p.Dead.Bytes).Geometry)
 }
 
 // spreads reports whether a pack is weak only because nodes that hold two of its shards stand in for others: these come back, or repair

@@ -12,11 +12,10 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/compress"
+	"osteon/erasure/dense"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
-	"osteon/internal/dense"
-	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/vault"
@@ -217,7 +216,7 @@ func (t *attempt) seal(ctx context.Context) error {
 	if err := collect(ctx); err != nil || len(t.versions) == 0 {
 		return err
 	}
-	if s.cfg.Catalog.Reached(smallpack.Edition) {
+	if s.cfg.Catalog.Reached(catalog.EditionNarrow) {
 		t.plan = t.anew.narrow(t.plan, t.receivedBytes())
 	}
 	if t.anew != nil {

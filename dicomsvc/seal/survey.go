@@ -8,7 +8,6 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
-	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 )
 
@@ -76,7 +75,7 @@ func (w *Survey) IsSound(p *catalog.Pack) bool {
 func (w *Survey) mayBeDue(p *catalog.Pack, large bool) bool {
 	sample := *p
 	if sample.PlainBytes, sample.SavedBytes = sample.ManifestSize, 0; large {
-		sample.PlainBytes += smallpack.SmallBytes + 1
+		sample.PlainBytes += place.SmallPackBytes + 1
 	}
 	urgent, lazy := w.reasons(&sample)
 	return urgent || lazy || isCrowded(p)

@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
-	"osteon/internal/seed"
 	"osteon/raft/catalog"
 )
 
 // Seed stores a link of the ring itself, and discards its secret. It bypasses the guard, so it is
 // only for a part of a catalog.Bulk.
-func Seed(ctx context.Context, permit seed.Permit, ring *cluster.View, q Request,
+func Seed(ctx context.Context, permit catalog.Permit, ring *cluster.View, q Request,
 	created time.Time, random io.Reader) error {
 	if err := permit.Check(); err != nil {
 		return err

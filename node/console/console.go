@@ -22,8 +22,7 @@ import (
 	"sync"
 	"time"
 
-	_ "osteon/docs" // fills manual.Pages
-	"osteon/internal/manual"
+	"osteon/docs"
 )
 
 //go:embed web
@@ -57,7 +56,7 @@ type file struct {
 // site maps each file's name to a function that prepares the file on first use.
 type site map[string]func() (file, error)
 
-var embeddedSite = sync.OnceValue(func() site { return newSite(embedded).withManual(manual.Pages) })
+var embeddedSite = sync.OnceValue(func() site { return newSite(embedded).withManual(docs.Pages) })
 
 // New returns the handler of /, /favicon.ico and /console/. It answers other paths with status 404.
 func New() http.Handler {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/internal/smallpack"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -142,7 +141,7 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 		r.New = *describeSpread(plan.Geometry, place.SpreadOf(plan.Geometry, plan.Placement, nil))
 		err = r.New.solve(h)
 	}
-	if small := smallpack.Narrow(plan, 0); err == nil && small.Geometry != plan.Geometry && as.cat.Reached(smallpack.Edition) {
+	if small := place.Narrow(plan, 0); err == nil && small.Geometry != plan.Geometry && as.cat.Reached(catalog.EditionNarrow) {
 		r.NewSmall = describeSpread(small.Geometry, place.SpreadOf(small.Geometry, small.Placement, nil))
 		err = r.NewSmall.solve(h)
 	}
@@ -165,7 +164,7 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 
 // assume fills in what was not asked for; held is what each node has, in bytes.
 func (as *Assessor) assume(a Assumed, held map[place.NodeID]int64) Assumed {
-	usual := smallpack.UsualHazards()
+	usual := place.UsualHazards()
 	if a.NodeLoss == 0 {
 		a.NodeLoss = usual.NodeLoss
 	}

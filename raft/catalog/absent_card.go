@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // This file makes the cards of uncopied studies, and the clauses that find them.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // An AbsentIndex searches the uncopied studies of some sources. It serves Osteon's own searches, and

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // The records of the kind WorkRemoteStudy have derived rows beside the counters. Each source has two

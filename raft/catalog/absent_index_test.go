@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // ledgerChange returns the command that gives a study a state, or removes it if that is empty.

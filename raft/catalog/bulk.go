@@ -85,6 +85,21 @@ func (b *Bulk) Check(ctx context.Context, c *Catalog) error {
 	return err
 }
 
+// A Permit allows the Seed functions of the services, which bypass policy and audit. Only a Bulk
+// issues one, because NewBulk refuses a ring that is in use. The zero Permit allows nothing.
+type Permit struct{ isGranted bool }
+
+// Permit returns the permit for filling the parts of this load.
+func (b *Bulk) Permit() Permit { return Permit{isGranted: b.first != nil} }
+
+// Check returns an error unless the Permit comes from a Bulk that NewBulk has made.
+func (p Permit) Check() error {
+	if !p.isGranted {
+		return errors.New("only osteon bench may seed an archive; use the methods of the service")
+	}
+	return nil
+}
+
 // Close removes the files of the load.
 func (b *Bulk) Close() error { return b.first.cfg.FS.RemoveAll(b.dir) }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // mergeDerived joins two values of a derived row. They come from two catalogs that share no study,

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
-	"osteon/internal/dense"
 )
 
 const (

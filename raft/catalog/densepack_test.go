@@ -3,8 +3,8 @@ package catalog
 import (
 	"testing"
 
+	"osteon/erasure/dense"
 	"osteon/erasure/place"
-	"osteon/internal/dense"
 )
 
 func TestTheFormatsOfDensePacksAreOfEdition6(t *testing.T) {

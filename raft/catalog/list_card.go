@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // cardFields maps DICOM attributes to the fields of a study's card.

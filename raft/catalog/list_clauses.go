@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // This file turns DICOM keys into clauses for the index of studies. Every study that matches a key

@@ -3,7 +3,7 @@ package catalog
 import (
 	"context"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // ScanStudyCards is the function Read of a studyindex.Scanner. It needs only the index by date,

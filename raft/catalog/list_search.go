@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // This file lets a search skip the studies that the index of studies rules out. While that index is

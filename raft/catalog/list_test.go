@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 func TestStudyIndexesFollowEveryCommand(t *testing.T) {

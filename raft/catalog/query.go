@@ -2,7 +2,7 @@ package catalog
 
 import (
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // Query is a question at one level (PS3.4 §C.4.1, PS3.18 §8.3).

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // A Resumption says where a search starts. Unlike an offset, it costs nothing to reach.

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/internal/studyindex"
+	"osteon/raft/studyindex"
 )
 
 // placeByBirth begins a place of byBirth. The day of a study, a space and its UID follow.

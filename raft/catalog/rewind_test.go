@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"osteon/internal/dense"
+	"osteon/erasure/dense"
 )
 
 // rewind replaces the ward's catalog by an earlier one. people are the IDs that were erased in between.

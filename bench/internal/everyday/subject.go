@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"osteon/bench/internal/group"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // These patients of a block have no linked identity.

@@ -148,7 +148,7 @@ func (g *generator) run(ctx context.Context, bulk *catalog.Bulk, progress func(d
 	done := 0
 	for first := 0; first < g.Studies && running.Err() == nil; first += size {
 		workers.Go(func() error {
-			p := newPart(g, first, min(first+size, g.Studies))
+			p := newPart(g, bulk.Permit(), first, min(first+size, g.Studies))
 			err := bulk.Add(running, catalog.BulkPart{
 				Number: first / size, PacksBefore: first, Studies: size, Now: p.now,
 				Fill: func(c *catalog.Catalog) error { return p.fill(running, c) },

@@ -24,7 +24,6 @@ import (
 	"osteon/dicomsvc/share"
 	"osteon/dicomsvc/workflow"
 	"osteon/erasure/place"
-	"osteon/internal/seed"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -33,6 +32,7 @@ import (
 // format of a record.
 type part struct {
 	*generator
+	permit   catalog.Permit
 	from, to Sizes
 	random   *rand.ChaCha8
 	log      *slog.Logger
@@ -43,11 +43,11 @@ type part struct {
 	identities *identity.Service
 }
 
-func newPart(g *generator, first, end int) *part {
+func newPart(g *generator, permit catalog.Permit, first, end int) *part {
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], uint64(first))
 	return &part{
-		generator: g, from: SizesOf(first), to: SizesOf(end),
+		generator: g, permit: permit, from: SizesOf(first), to: SizesOf(end),
 		random: rand.NewChaCha8(seed), log: slog.New(slog.DiscardHandler),
 	}
 }
@@ -90,7 +90,7 @@ func (p *part) shareStudies(ctx context.Context) (err error) {
 	for i := p.from.Links; i < p.to.Links && err == nil; i++ {
 		l := p.Link(i)
 		request := share.Request{Studies: []string{l.Study.UID}, Valid: "30d", Note: l.Note}
-		err = share.Seed(ctx, seed.Grant(), p.ring, request, l.Created, p.random)
+		err = share.Seed(ctx, p.permit, p.ring, request, l.Created, p.random)
 	}
 	return err
 }
@@ -110,19 +110,20 @@ func (p *part) receiveMessages(ctx context.Context) error {
 	}), "ORM")
 	failed := map[string]bool{}
 	registry := adt.New(adt.Config{Catalog: p.catalog, Ring: p.ring, Now: p.now, Rand: p.random, Log: p.log})
-	in.Handle(updates{registry, failed}, "ADT")
+	in.Handle(updates{registry, p.permit, failed}, "ADT")
 	var list []inbox.Seeded
 	for i := p.from.Messages; i < p.to.Messages; i++ {
 		m := p.Message(i)
 		failed[m.ControlID] = m.Failed
 		list = append(list, inbox.Seeded{Raw: m.text(), At: m.Received})
 	}
-	return inbox.Seed(ctx, seed.Grant(), in, list)
+	return inbox.Seed(ctx, p.permit, in, list)
 }
 
 // updates is a handler that stores each patient's record, and corrects no study.
 type updates struct {
 	*adt.Service
+	permit catalog.Permit
 	failed map[string]bool // by control ID
 }
 
@@ -131,7 +132,7 @@ func (u updates) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, err
 		return inbox.Effect{}, hl7.Faultf(hl7.CodeInternal, "", "this failure was generated for a benchmark")
 	}
 	effect := inbox.Effect{Summary: "This update was generated for a benchmark, and changed no study."}
-	return effect, adt.Seed(ctx, seed.Grant(), u.Service, r)
+	return effect, adt.Seed(ctx, u.permit, u.Service, r)
 }
 
 func (m Message) text() []byte {

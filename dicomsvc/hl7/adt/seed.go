@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"osteon/dicomsvc/hl7/inbox"
-	"osteon/internal/seed"
+	"osteon/raft/catalog"
 )
 
 // Seed stores the patient record of an update whose values the patient's studies already have. It
 // compares no study and saves no position in the feed, so it is only for a part of a catalog.Bulk.
-func Seed(ctx context.Context, permit seed.Permit, s *Service, r inbox.Received) error {
+func Seed(ctx context.Context, permit catalog.Permit, s *Service, r inbox.Received) error {
 	if err := permit.Check(); err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"osteon/dicomsvc/hl7"
 	rec "osteon/dicomsvc/internal/record"
-	"osteon/internal/seed"
+	"osteon/raft/catalog"
 )
 
 // A Seeded message is a part of the log of a generated archive.
@@ -18,7 +18,7 @@ type Seeded struct {
 
 // Seed applies and logs messages as if they had been received at their times. It bypasses the
 // journals and the guard, so it is only for a part of a catalog.Bulk.
-func Seed(ctx context.Context, permit seed.Permit, in *Inbox, list []Seeded) error {
+func Seed(ctx context.Context, permit catalog.Permit, in *Inbox, list []Seeded) error {
 	if err := permit.Check(); err != nil {
 		return err
 	}

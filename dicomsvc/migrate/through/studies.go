@@ -9,8 +9,8 @@ import (
 	"osteon/dicomsvc/migrate"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/query"
-	"osteon/internal/studyindex"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 type records = iter.Seq2[ledger.Study, error]

@@ -24,8 +24,8 @@ const Base = 1 << 45
 var (
 	// ErrCorrupt means that the stored bytes are damaged.
 	ErrCorrupt = errors.New("the dense pack is damaged")
-	// ErrVersion means that a newer release wrote them.
-	ErrVersion = errors.New("the dense pack has a newer format: upgrade Osteon to read it")
+	// errVersion means that a newer release wrote them.
+	errVersion = errors.New("the dense pack has a newer format: upgrade Osteon to read it")
 )
 
 const (

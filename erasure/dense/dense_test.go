@@ -133,7 +133,7 @@ func TestDamageGivesAnErrorAndNoWrongByte(t *testing.T) {
 		t.Errorf("only %d of %d damaged packs were refused", refused, tries)
 	}
 	file[4+le.Uint32(file)-1]++
-	if _, err := contentOf(t.Context(), file); !errors.Is(err, ErrVersion) {
+	if _, err := contentOf(t.Context(), file); !errors.Is(err, errVersion) {
 		t.Errorf("a newer version: %v", err)
 	}
 }

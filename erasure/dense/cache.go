@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"osteon/internal/memo"
+	"osteon/erasure/memo"
 )
 
 // Each kind of value has its own limits, so that large frames do not push out their directory.

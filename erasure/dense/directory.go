@@ -107,7 +107,7 @@ func readDirectory(ctx context.Context, from Stored, dataBytes int64) (*director
 		return nil, errors.Join(ErrRange, corrupt("the format's mark is missing")) // any other pack has no content
 	}
 	if !bytes.HasSuffix(tail, []byte(mark)) {
-		return nil, ErrVersion
+		return nil, errVersion
 	}
 	tail, trailer := tail[:len(tail)-trailerBytes], tail[len(tail)-trailerBytes:]
 	size := int64(le.Uint32(trailer))
