@@ -15,6 +15,8 @@ type Disk struct {
 	Leaving bool
 	// Lost disks are Leaving, and what they hold counts as gone.
 	Lost bool
+	// Awaited disks are Lost, but may return soon. Repair treats them like a node within its grace.
+	Awaited bool
 }
 
 // Like reports whether two nodes are the same in everything but their free space.
