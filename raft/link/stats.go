@@ -1,6 +1,8 @@
 package link
 
 import (
+	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +31,9 @@ type PeerStats struct {
 	BytesSent, BytesReceived uint64
 	PacketsLost              uint64
 	RingEpoch                uint64
+	// Address is the far end of one QUIC connection. Accepted counts those that the peer dialled.
+	Address  netip.AddrPort
+	Accepted int
 }
 
 // Stats returns a copy of the counters, in no order of peers.
@@ -53,6 +58,12 @@ func (l *Link) Stats() Stats {
 		if conn.line != nil {
 			p.Lines++
 			continue
+		}
+		if far, ok := conn.q.RemoteAddr().(*net.UDPAddr); ok {
+			p.Address = netip.AddrPortFrom(far.AddrPort().Addr().Unmap(), uint16(far.Port))
+		}
+		if !conn.dialed {
+			p.Accepted++
 		}
 		q := conn.q.ConnectionStats()
 		p.Conns[min(conn.class, ClassBulk)]++
