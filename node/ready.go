@@ -1,10 +1,13 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/node/safety"
 )
@@ -45,4 +48,31 @@ func lacksPartner(nodes []place.Node, self place.NodeID) bool {
 	data := safety.DataNodes(nodes)
 	others := slices.DeleteFunc(slices.Clone(data), func(m place.Node) bool { return m.ID == self })
 	return len(others) > 0 && len(others) < len(data) && !slices.ContainsFunc(others, func(m place.Node) bool { return m.Live })
+}
+
+const (
+	notifyEvery = 500 * time.Millisecond
+	// notifyDelayMax leaves time for an election. The wait must end, because an admin may start the
+	// nodes of a ring one after the other.
+	notifyDelayMax = 10 * time.Second
+)
+
+// notifyState reports each change of a node's readiness until ctx ends. It delays the first report
+// until the node is ready, so that a command right after the start works.
+func notifyState(ctx context.Context, ready func() error, notify func(string)) {
+	var last string
+	var waited time.Duration
+	for range cluster.Ticks(ctx, notifyEvery) {
+		state := "ready"
+		if err := ready(); err != nil {
+			if waited += notifyEvery; last == "" && waited < notifyDelayMax {
+				continue
+			}
+			state = "serving, but not ready: " + err.Error()
+		}
+		if state != last {
+			notify(state)
+		}
+		last = state
+	}
 }

@@ -83,6 +83,9 @@ func (n *Node) Serve(ctx context.Context) error {
 	n.servers.Start(front, failed)
 	n.env.Log.Info("node serving", "node", n.member.Self().Node, "name", n.member.Self().Name, "site", n.member.Self().Site,
 		"dimse", n.servers.DIMSEAddress(), "callers", n.registry.Callers(), "http", n.servers.HTTPAddress(), "link", n.member.Link().Addr().String())
+	if n.env.Notify != nil {
+		loops.Go(func() { notifyState(front, n.Ready, n.env.Notify) })
+	}
 	err := n.member.AwaitEnd(ctx, failed)
 	windDown := func() error { return n.windDown(ctx, stopFront, stopWork) }
 	if !errors.Is(err, ring.ErrDisk) {

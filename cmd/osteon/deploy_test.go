@@ -2,7 +2,10 @@ package main
 
 import (
 	"bytes"
+	"log/slog"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -45,10 +48,54 @@ func TestNewInstallationsRequireAToken(t *testing.T) {
 	}
 }
 
-// Without /proc/sys, Go falls back on a listen backlog of 128.
-func TestUnitLeavesProcSysVisible(t *testing.T) {
-	if strings.Contains(readPage(t, "deploy/systemd/osteon.service"), "\nProcSubset=pid") {
-		t.Error("the unit sets ProcSubset=pid")
+func TestUnitDoesNotHinderTheNode(t *testing.T) {
+	for setting, harm := range map[string]string{
+		"ProcSubset":             "Go falls back on a listen backlog of 128",
+		"ProtectSystem":          "a disk becomes read-only at the next start",
+		"MemoryDenyWriteExecute": "the JPEG 2000 decoder is interpreted",
+	} {
+		if strings.Contains(readPage(t, "deploy/systemd/osteon.service"), "\n"+setting+"=") {
+			t.Errorf("the unit sets %s, so %s", setting, harm)
+		}
+	}
+}
+
+func TestServeNotifiesSystemd(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	manager, err := net.ListenPacket("unixgram", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer manager.Close()
+	t.Setenv("NOTIFY_SOCKET", socket)
+	systemdNotifier(slog.Default())("two\nlines")
+	message := make([]byte, 100)
+	n, _, err := manager.ReadFrom(message)
+	if got, want := string(message[:n]), "READY=1\nSTATUS=two lines"; got != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+// The maintainer scripts run in a directory of the test, with stand-ins for the system's programs.
+func TestReinstalledPackageRunsAsBefore(t *testing.T) {
+	const story = `
+		mkdir -p $DPKG_ROOT/bin $DPKG_ROOT/etc/osteon $DPKG_ROOT/run/systemd/system
+		for name in adduser install chgrp; do ln -s /bin/true $DPKG_ROOT/bin/$name; done
+		printf '#!/bin/sh\ncase $1 in is-active) echo $STATE;; daemon-reload) ;; *) echo $1;; esac' >$DPKG_ROOT/bin/systemctl
+		chmod +x $DPKG_ROOT/bin/systemctl
+		PATH=$DPKG_ROOT/bin:$PATH
+		cd ../../deploy/debian
+		sh prerm remove; sh postrm remove; sh postinst configure 1
+		sh prerm upgrade; sh postrm upgrade; sh postinst configure 1`
+	for state, want := range map[string]string{
+		"active":   "stop\nrestart\ntry-restart\n",
+		"inactive": "stop\ntry-restart\ntry-restart\n",
+	} {
+		cmd := exec.Command("sh", "-ec", story)
+		cmd.Env = append(os.Environ(), "DPKG_ROOT="+t.TempDir(), "STATE="+state)
+		if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
+			t.Errorf("an %s service: got %q, %v; want %q", state, got, err, want)
+		}
 	}
 }
 

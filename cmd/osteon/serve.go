@@ -2,7 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
 
 	"osteon/cmd/osteon/internal/openjpeg"
 	"osteon/node"
@@ -22,5 +28,31 @@ func (c serveCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	spareThread()
 	defer paceCollector()()
-	return node.Run(ctx, cfg, config.Env{Log: log, Decoder: openjpeg.New})
+	err = node.Run(ctx, cfg, config.Env{Log: log, Decoder: openjpeg.New, Notify: systemdNotifier(log)})
+	var denied *fs.PathError
+	if errors.Is(err, fs.ErrPermission) && errors.As(err, &denied) && isBelow(denied.Path, cfg.Dir) {
+		err = fmt.Errorf("%w; start the node as the owner of its files, or run as root: chown -RH %d:%d %s",
+			err, os.Geteuid(), os.Getegid(), cfg.Dir)
+	}
+	return err
+}
+
+// systemdNotifier returns a function that tells systemd that the node has started, and its state
+// (sd_notify(3)). It returns nil if systemd does not wait for that.
+func systemdNotifier(log *slog.Logger) func(state string) {
+	socket := os.Getenv("NOTIFY_SOCKET")
+	if socket == "" {
+		return nil
+	}
+	os.Unsetenv("NOTIFY_SOCKET") // a key command must not inherit it
+	return func(state string) {
+		conn, err := net.Dial("unixgram", socket)
+		if err == nil {
+			defer conn.Close()
+			_, err = fmt.Fprintf(conn, "READY=1\nSTATUS=%.500s", strings.ReplaceAll(state, "\n", " "))
+		}
+		if err != nil {
+			log.Error("systemd not notified; systemctl start may keep waiting", "err", err)
+		}
+	}
 }

@@ -219,7 +219,7 @@ func (s *systemd) start(ctx context.Context, dir string) (launch, error) {
 		}
 	}
 	if _, err := s.control(ctx, "enable", "--now", serviceUnit); err != nil {
-		return launch{}, err
+		return launch{}, err // systemctl names the command that shows the log
 	}
 	return launch{log: "journalctl -u osteon", ended: func(ctx context.Context) error {
 		if state, err := s.control(ctx, "is-active", serviceUnit); err != nil {
@@ -229,7 +229,7 @@ func (s *systemd) start(ctx context.Context, dir string) (launch, error) {
 	}}, nil
 }
 
-// allow lets the service wait for dir and write there. The unit makes other places read-only.
+// allow lets the service wait for dir. The unit of an earlier package also needs ReadWritePaths.
 func (s *systemd) allow(ctx context.Context, dir string) error {
 	quoted := strings.ReplaceAll(strconv.Quote(dir), "%", "%%")
 	text := "[Unit]\nRequiresMountsFor=" + quoted + "\n\n[Service]\nReadWritePaths=" + quoted + "\n"

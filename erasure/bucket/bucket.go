@@ -156,8 +156,8 @@ func (b *Bucket) failed(what, name string, err error) error {
 		return nil
 	}
 	if errors.Is(err, syscall.EROFS) {
-		err = fmt.Errorf("%w; if the node runs under systemd, ProtectSystem=strict makes this directory read-only: "+
-			"run systemctl edit osteon, add ReadWritePaths=%s below [Service], and restart the node", err, b.name)
+		err = fmt.Errorf("%w; mount the directory for writing; if the node's systemd unit sets ProtectSystem, "+
+			"add ReadWritePaths=%s to it and restart the node", err, b.name)
 	}
 	return fmt.Errorf("%s %s in %s: %w", what, name, b.name, err)
 }

@@ -40,6 +40,9 @@ type Env struct {
 	// Decoder returns the program's built-in JPEG 2000 decoder, or nil if the build lacks it. A node
 	// without this function relies on osteon-codec.
 	Decoder func(codec.Config) codec.Decoder
+	// Notify, if set, receives the node's state in one line for a supervisor. The first call means
+	// that the node answers at its ports, although it may be sealed or lack a quorum.
+	Notify func(state string)
 }
 
 // Filled returns e with the real implementation in every seam that is not set.
