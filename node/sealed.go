@@ -48,5 +48,8 @@ func serveSealed(ctx context.Context, cfg config.Config, env config.Env, first *
 		return err
 	}
 	defer stop()
+	if env.Notify != nil {
+		env.Notify("sealed: " + first.Brief)
+	}
 	return member.AwaitRootKey(ctx, cfg, env, report)
 }
