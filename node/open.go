@@ -10,7 +10,6 @@ import (
 	"osteon/erasure"
 	"osteon/node/auth"
 	"osteon/node/config"
-	"osteon/node/disks"
 	"osteon/node/idp"
 	"osteon/node/internal/follow"
 	"osteon/node/keys"
@@ -42,9 +41,6 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	}
 	env = env.Filled()
 	if err := member.CheckFinished(cfg, env); err != nil {
-		return nil, err
-	}
-	if err := disks.Check(cfg.Dir, env); err != nil {
 		return nil, err
 	}
 	m, err := member.Open(cfg, env)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/retrieve"
@@ -46,7 +47,7 @@ func (n *Node) openSafety() {
 		},
 	})
 	n.disks = disks.New(disks.Config{
-		Member: n.member, Assessor: n.assessor,
+		Member: n.member, Assessor: n.assessor, Grace: time.Duration(n.cfg.Repair.Grace),
 		CompareSoon: func() { n.archive.Scrubber().CompareSoon() },
 		ScrubNow:    func() { n.archive.Scrubber().ScrubNow() },
 		HotBytes:    func() int64 { return n.archive.Warmer().Status().Bytes },

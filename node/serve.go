@@ -56,7 +56,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	var loops sync.WaitGroup // windDown ends them and waits
 	loops.Go(func() { n.health.Run(run) })
 	loops.Go(func() { n.member.Run(run, n.keys.CatchUp) })
-	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.driller.Run, n.disks.Run, n.keys.Run, n.assessor.Run, n.people.Run, n.audit.replicas.Run} {
+	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.driller.Run, n.keys.Run, n.assessor.Run, n.people.Run, n.audit.replicas.Run} {
 		loops.Go(func() { loop(run) })
 	}
 	loops.Go(func() { n.history.Run(run) })
@@ -80,6 +80,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	}
 	front, stopFront := context.WithCancel(run)
 	defer stopFront()
+	loops.Go(func() { n.disks.Run(front) }) // a stopping node declares no disk failed
 	n.servers.Start(front, failed)
 	n.env.Log.Info("node serving", "node", n.member.Self().Node, "name", n.member.Self().Name, "site", n.member.Self().Site,
 		"dimse", n.servers.DIMSEAddress(), "callers", n.registry.Callers(), "http", n.servers.HTTPAddress(), "link", n.member.Link().Addr().String())

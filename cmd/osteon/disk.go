@@ -44,6 +44,9 @@ func printDisks(w io.Writer, list []disks.DiskReport) {
 		if d.First {
 			state += ", with journal and catalog"
 		}
+		if d.Gone {
+			state += ", until it returns"
+		}
 		var drives []string
 		for _, v := range d.Devices {
 			drives = append(drives, strings.Join(strings.Fields(v.Name+" "+v.Model+" "+v.Serial), " "))
@@ -88,7 +91,7 @@ func (c diskAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 
 type diskRetireCmd struct {
 	Disk string `arg:"" help:"Path or ID of the disk, as shown by osteon disk list." placeholder:"DIR"`
-	Lost bool   `help:"The disk is dead or missing: rebuild its data from other disks. This also works while the node is stopped, because a node does not start with a disk missing."`
+	Lost bool   `help:"The disk is dead or missing: rebuild its data from other disks now. This also works while the node is stopped."`
 	Why  string `help:"Reason to record. Do not include patient details." placeholder:"TEXT"`
 	forceFlag
 	DryRun bool `help:"Show the effect without changing anything."`

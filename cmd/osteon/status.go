@@ -93,7 +93,7 @@ func printStatus(w io.Writer, s health.Status) {
 		fmt.Fprintf(w, "frozen    all deletion and erasure has been stopped since %s; run osteon erase list to see why\n", s.Frozen.Local().Format(time.DateTime))
 	}
 	for _, path := range s.FailedDisks {
-		fmt.Fprintf(w, "disk      %s has failed and its shards are being rebuilt on other disks; run osteon disk list to see why\n", path)
+		fmt.Fprintf(w, "disk      %s has failed, and its shards are rebuilt on other disks unless it returns; run osteon disk list to see why\n", path)
 	}
 	for _, p := range s.Poison {
 		fmt.Fprintf(w, "poison    instance %s from %s made this node fail %d times, last at %s; keep the object for a bug report\n",

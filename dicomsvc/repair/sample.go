@@ -78,11 +78,12 @@ func (s *sampler) some(ctx context.Context, cat *catalog.Catalog) iter.Seq2[*cat
 }
 
 // slotState holds all that plan asks about a slot.
-type slotState struct{ listed, live, draining, lost, leaves, paused, settled, givenUp bool }
+type slotState struct{ listed, live, draining, lost, awaited, leaves, paused, settled, givenUp bool }
 
 func (r *Repairer) stateOf(slot place.Slot, v *ringView) slotState {
 	n, listed := v.by[slot.Node]
 	s := slotState{listed: listed, live: n.Live, draining: n.Draining, lost: v.lost[slot.Disk], leaves: n.Leaves(slot.Disk)}
+	s.awaited = v.isAwaited(slot)
 	if gone := r.awayFor(slot.Node, v.now); !n.Live {
 		s.paused, s.settled, s.givenUp = n.Paused, gone >= repairSettle, gone >= r.cfg.Policy.Grace
 	}

@@ -31,6 +31,11 @@ func (r *Repairer) view() ringView {
 
 func (v *ringView) live(id place.NodeID) bool { return v.by[id].Live }
 
+// isAwaited reports whether a slot's disk is lost but within its grace, which the disk's node times.
+func (v *ringView) isAwaited(slot place.Slot) bool {
+	return slices.ContainsFunc(v.by[slot.Node].Disks, func(d place.Disk) bool { return d.ID == slot.Disk && d.Awaited })
+}
+
 // packPlan is what is to be done about one pack.
 type packPlan struct {
 	margin  int // shards that can be read now beyond those that it takes; negative: it cannot be read
@@ -61,8 +66,11 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 			continue
 		}
 		plan.hurt = true
+		if n.Live { // a disk that goes changes the ring, so it has been gone at least this long
+			gone = v.now.Sub(r.steady)
+		}
 		switch {
-		case !listed || n.Draining || lost || !n.Live && !n.Paused && gone >= r.cfg.Policy.Grace:
+		case !listed || n.Draining || lost && !v.isAwaited(slot) || !n.Live && !n.Paused && gone >= r.cfg.Policy.Grace:
 			away = append(away, i)
 			if lost || !n.Live {
 				plan.missing++

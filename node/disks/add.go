@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"osteon/erasure/place"
@@ -32,7 +33,7 @@ func (mg *Manager) Add(ctx context.Context, by catalog.Principal, req DiskReques
 	entry := member.DiskEntry{Path: path}
 	owner, err := ownerOf(mg.env.FS, path)
 	switch {
-	case errors.Is(err, errNoMark):
+	case errors.Is(err, errNoMark), errors.Is(err, fs.ErrPermission):
 		if err := mg.vacantDisk(path, req.SameFileSystem); err != nil {
 			return r, err
 		}
@@ -51,6 +52,9 @@ func (mg *Manager) Add(ctx context.Context, by catalog.Principal, req DiskReques
 		return r, fmt.Errorf("%w: the disk at %s belongs to node %s of ring %s: its shards are needed there; empty it only if that node was removed", config.ErrUsage, path, owner.Node, owner.Ring)
 	default:
 		entry.Disk = owner.Disk
+		if err := tryWrite(mg.env.FS, path); err != nil {
+			return r, fmt.Errorf("add disk at %s: %w", path, err)
+		}
 		if records, err := mg.diskRecords(ctx); err != nil {
 			return r, err
 		} else if d := records[owner.Disk]; d != nil && d.State == catalog.DiskRetired && !req.DryRun {
@@ -81,6 +85,9 @@ func (mg *Manager) clearRetired(ctx context.Context, path string) error {
 	return nil
 }
 
+// hiddenDirs must agree with ProtectHome and PrivateTmp in deploy/systemd/osteon.service.
+var hiddenDirs = []string{"/home", "/root", "/run/user", "/tmp", "/var/tmp"}
+
 // vacantDisk returns an error, with what to do, unless a directory can become a disk of this node.
 func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 	usage := func(format string, args ...any) error {
@@ -90,6 +97,15 @@ func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 		return usage("give an absolute path")
 	}
 	info, err := mg.env.FS.Stat(path)
+	for _, dir := range hiddenDirs {
+		// The service has an empty /tmp of its own, which systemd deletes at every stop.
+		if path == dir || err != nil && strings.HasPrefix(path, dir+"/") {
+			return usage("the packaged service cannot see %s, or there is no such directory: mount the disk below /srv or /mnt", dir)
+		}
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return usage("%v: let the node's user enter the directories above it", err)
+	}
 	if err != nil || !info.IsDir() {
 		return usage("there is no such directory: make a file system on the disk, mount it, and give the mount point")
 	}
@@ -128,9 +144,9 @@ func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 func mayWrite(err error, path string) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w: make the node's user its owner: chown osteon: %s", err, path)
+		return fmt.Errorf("%w: make the node's user its owner: chown -R osteon: %s", err, path)
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("%w: mount it for writing; a service may write below /var/lib/osteon only, unless ReadWritePaths= names more", err)
+		return fmt.Errorf("%w: unmount the disk, check it, and mount it for writing", err)
 	}
 	return err
 }

@@ -21,6 +21,8 @@ type DiskReport struct {
 	State string `json:"state"`
 	First bool   `json:"first,omitempty"`
 	Why   string `json:"why,omitempty"` // of a failed or retiring disk
+	// Gone marks a failed disk that is unmounted or read-only. The node uses it again when it returns.
+	Gone bool `json:"gone,omitempty"`
 	// Total and Free are in bytes, 0 where the file system does not say.
 	Total int64 `json:"total_bytes"`
 	Free  int64 `json:"free_bytes"`
@@ -74,7 +76,7 @@ func (mg *Manager) List(ctx context.Context) ([]DiskReport, error) {
 		case e.Retired:
 			d.State = catalog.DiskRetired.String()
 		case e.Failed != "":
-			d.State = catalog.DiskFailed.String()
+			d.State, d.Gone = catalog.DiskFailed.String(), e.Gone
 		case r != nil && r.State != catalog.DiskActive:
 			d.State, d.Why = catalog.DiskRetiring.String(), r.Why
 		}

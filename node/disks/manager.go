@@ -3,6 +3,7 @@ package disks
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure"
@@ -21,6 +22,8 @@ type Config struct {
 	CompareSoon, ScrubNow func()
 	// HotBytes returns the size of the journal's hot copies, which give way to shards.
 	HotBytes func() int64
+	// Grace is how long a disk may be unmounted or read-only before its shards are rebuilt.
+	Grace time.Duration
 }
 
 // membership is the part of a member.Member that lists the node's disks and speaks to the ring.
@@ -50,10 +53,18 @@ type Manager struct {
 	store                 *erasure.Store // set by Use
 	compareSoon, scrubNow func()
 	hotBytes              func() int64
+	grace                 time.Duration
 
-	tending      chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring
-	disksChanged chan struct{}                        // cap 1: tendDisks has something to do
-	diskRooms    atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
+	tending      chan struct{}              // cap 1: full while tendDisks is at work, which waits for the ring
+	disksChanged chan struct{}              // cap 1: tendDisks has something to do
+	goneSince    map[place.DiskID]time.Time // guarded by tending
+	seen         atomic.Pointer[observation]
+}
+
+// An observation is the result of a pass over the disks.
+type observation struct {
+	disks   []erasure.DiskStatus
+	awaited []place.DiskID // gone, and within their grace
 }
 
 // New returns a Manager without a store. Only Wake may be called before Use.
@@ -62,6 +73,7 @@ func New(cfg Config) *Manager {
 	return &Manager{
 		member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self(), assessor: cfg.Assessor,
 		compareSoon: cfg.CompareSoon, scrubNow: cfg.ScrubNow, hotBytes: cfg.HotBytes,
+		grace: cfg.Grace, goneSince: map[place.DiskID]time.Time{},
 		tending: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1),
 	}
 }

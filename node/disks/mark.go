@@ -4,12 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/erasure/place"
-	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/node/statefile"
 )
@@ -34,6 +35,7 @@ var (
 	errNoMark      = errors.New("no file " + diskMark + " is there")
 	errDamagedDisk = errors.New("its file " + diskMark + " is damaged")
 	errStuckDisk   = errors.New("its drive does not answer")
+	errNotMounted  = errors.New("it is not mounted")
 )
 
 func markPath(fs vfs.FS, path string) string { return fs.PathJoin(path, diskMark) }
@@ -48,7 +50,9 @@ func (o diskOwner) save(fs vfs.FS, path string) error {
 
 // ownerOf reads whose disk is mounted at path. Errors: errNoMark, errDamagedDisk, those of the file system.
 func ownerOf(fs vfs.FS, path string) (o diskOwner, err error) {
-	if !statefile.Exists(fs, markPath(fs, path)) {
+	if _, err := fs.Stat(markPath(fs, path)); errors.Is(err, os.ErrPermission) {
+		return o, mayWrite(err, path)
+	} else if err != nil {
 		return o, errNoMark
 	}
 	raw, err := statefile.Read(fs, markPath(fs, path), diskBytesMax)
@@ -65,14 +69,43 @@ func ownerOf(fs vfs.FS, path string) (o diskOwner, err error) {
 // present returns nil when the disk is mounted where the node had it, and errStuckDisk when nobody can tell.
 func present(e member.DiskEntry, fs vfs.FS, id member.Self) error {
 	want := diskOwner{id.Ring, id.Node, e.Disk}
-	answer := make(chan error, 1)
-	go func() { // ends when the drive answers, at the latest with the process
+	return askDrive(func() error {
 		o, err := ownerOf(fs, e.Path)
 		if err == nil && o != want {
 			err = fmt.Errorf("disk %s of node %s is there", o.Disk, o.Node)
 		}
-		answer <- err
-	}()
+		return err
+	})
+}
+
+// claim is present, but after a restore it replaces a mark that was destroyed.
+func claim(e member.DiskEntry, fs vfs.FS, id member.Self) error {
+	err := present(e, fs, id)
+	if e.Unmarked && (errors.Is(err, errNoMark) || errors.Is(err, errDamagedDisk)) && statefile.Exists(fs, fs.PathJoin(e.Path, "shards")) {
+		return diskOwner{id.Ring, id.Node, e.Disk}.save(fs, e.Path)
+	}
+	return err
+}
+
+// tryWrite creates and removes a file on the disk at path. A full disk counts as writable.
+func tryWrite(fs vfs.FS, path string) error {
+	return askDrive(func() error {
+		name := markPath(fs, path) + ".tmp"
+		f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
+		switch {
+		case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+			return nil
+		case err != nil:
+			return mayWrite(err, path)
+		}
+		return errors.Join(f.Close(), fs.RemoveAll(name))
+	})
+}
+
+// askDrive returns errStuckDisk if ask takes too long.
+func askDrive(ask func() error) error {
+	answer := make(chan error, 1)
+	go func() { answer <- ask() }() // ends when the drive answers, at the latest with the process
 	late := time.NewTimer(diskMarkMax)
 	defer late.Stop()
 	select {
@@ -81,27 +114,4 @@ func present(e member.DiskEntry, fs vfs.FS, id member.Self) error {
 	case <-late.C:
 		return errStuckDisk
 	}
-}
-
-// Check returns an error, with the next step, if a disk that the node in dir uses is not mounted.
-// An unmounted volume must not count as an empty disk, so the node calls Check before it opens.
-func Check(dir string, env config.Env) error {
-	id, err := member.LoadIdentity(env.FS, dir)
-	if err != nil {
-		return nil // opening the member reports it
-	}
-	var errs []error
-	for _, e := range id.Disks {
-		if e.Failed != "" || e.Retired {
-			continue
-		}
-		err := present(e, env.FS, id.Self())
-		if e.Unmarked && (errors.Is(err, errNoMark) || errors.Is(err, errDamagedDisk)) && statefile.Exists(env.FS, env.FS.PathJoin(e.Path, "shards")) {
-			err = diskOwner{id.Ring, id.Node, e.Disk}.save(env.FS, e.Path)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("disk %s is not at %s: %w: mount it and restart the node; if it is lost, run osteon disk retire %s --lost --dir %s to rebuild its data", e.Disk, e.Path, err, e.Disk, dir))
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -51,11 +51,11 @@ func (m diskMetrics) Collect(out chan<- prometheus.Metric) {
 	for id := range paths {
 		tell(m.failed, prometheus.GaugeValue, failed[id], id)
 	}
-	seen := m.manager.diskRooms.Load()
+	seen := m.manager.seen.Load()
 	if seen == nil {
 		return
 	}
-	for _, d := range *seen {
+	for _, d := range seen.disks {
 		if _, listed := paths[d.ID]; !listed {
 			continue
 		}

@@ -85,7 +85,7 @@ func lose(e *member.DiskEntry) { e.Failed, e.Gone = CalledLost, false }
 
 // mayBeLost refuses to call a disk lost that is there and has not failed.
 func mayBeLost(e member.DiskEntry, fs vfs.FS, id member.Self, force bool) error {
-	if force || e.Failed != "" && !e.Gone || present(e, fs, id) != nil {
+	if force || e.Failed != "" && !e.Gone || present(e, fs, id) != nil || e.Gone && tryWrite(fs, e.Path) != nil {
 		return nil
 	}
 	return fmt.Errorf("%w: disk %s is mounted at %s and can be read: leave out --lost to have the running node move its shards, or add --force to declare it lost", config.ErrUsage, e.Disk, e.Path)
@@ -130,8 +130,8 @@ func (mg *Manager) roomElsewhere(disk place.DiskID) (room int64) {
 // ErrServed means that a process is serving the node's directory.
 var ErrServed = errors.New("the node is running")
 
-// LoseDisk records that a disk of a stopped node is lost. The node then starts without the disk,
-// and the ring rebuilds its shards. Errors: ErrServed, ErrNotFound, ErrUsage, ErrNoNode.
+// LoseDisk records that a disk of a stopped node is lost. After the next start, the ring
+// rebuilds its shards at once. Errors: ErrServed, ErrNotFound, ErrUsage, ErrNoNode.
 func LoseDisk(cfg config.Config, env config.Env, req DiskRequest) (r AddedDisk, err error) {
 	env = env.Filled()
 	if _, err = member.LoadIdentity(env.FS, cfg.Dir); err != nil {

@@ -14,13 +14,14 @@ func roomFor(free, total int64, reserve int64) int64 {
 }
 
 // Rooms returns the free bytes for shards on each disk, or nil if the node has only one disk.
+// A failed disk is listed, with place.NoRoom, only during its grace. Repair waits while it is listed.
 func (mg *Manager) Rooms() map[place.DiskID]int64 {
-	seen := mg.diskRooms.Load()
-	if seen == nil || len(*seen) < 2 {
+	seen := mg.seen.Load()
+	if seen == nil || len(seen.disks)+len(seen.awaited) < 2 {
 		return nil
 	}
 	rooms := map[place.DiskID]int64{}
-	for i, d := range *seen {
+	for i, d := range seen.disks {
 		switch {
 		case d.Failed != nil:
 		case i == 0:
@@ -28,6 +29,9 @@ func (mg *Manager) Rooms() map[place.DiskID]int64 {
 		default:
 			rooms[d.ID] = roomFor(d.Free, d.Total, 0)
 		}
+	}
+	for _, id := range seen.awaited {
+		rooms[id] = place.NoRoom
 	}
 	return rooms
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,11 +16,11 @@ import (
 	"osteon/node/member"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
-	"osteon/raft/vault"
 )
 
 // Use gives the node's further disks to a store that has just opened, and makes it the store that
 // the Manager looks after. A disk that failed earlier is still read, as long as that works.
+// A disk that is missing or read-only is no error: the node goes on without it.
 func (mg *Manager) Use(store *erasure.Store) error {
 	mg.store = store
 	retired := slices.DeleteFunc(mg.member.Disks(), func(e member.DiskEntry) bool { return !e.Retired })
@@ -34,71 +35,20 @@ func (mg *Manager) Use(store *erasure.Store) error {
 			return err
 		}
 	}
-	if err := mg.takeBack(nil); err != nil {
-		return err
-	}
 	for _, e := range mg.member.Disks() {
-		if e.Failed != "" && present(e, mg.env.FS, mg.id) != nil {
-			continue
-		}
-		err := store.AddDisk(mg.storeDisk(e))
-		if e.Failed != "" {
-			store.FailDisk(e.Disk, errors.New(e.Failed))
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if now := devicesOf(mg.env.FS, e.Path); e.Unmarked || len(now) > 0 && !slices.Equal(now, e.Devices) {
-			if err := mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Devices, e.Unmarked = now, false }); err != nil {
+		// Earlier releases gave up a read-only disk for good.
+		if e.Failed == "" || e.Gone || strings.Contains(e.Failed, syscall.EROFS.Error()) {
+			if err := mg.record(e, mg.attach(e)); err != nil {
 				return err
 			}
+		} else {
+			mg.attachFailed(e)
 		}
 	}
-	return nil
-}
-
-// takeBack ends the failure of disks that had only been unmounted and are there again, and gives them to the store, if there is one yet. One that
-// cannot be used then has failed for good.
-func (mg *Manager) takeBack(store *erasure.Store) error {
-	entries := mg.member.Disks()
-	for _, e := range entries {
-		if !e.Gone || e.Retired {
-			continue
-		}
-		err := present(e, mg.env.FS, mg.id)
-		for _, o := range entries { // two that were mounted in each other's places
-			if moved := (member.DiskEntry{Disk: e.Disk, Path: o.Path}); err != nil && o.Gone && present(moved, mg.env.FS, mg.id) == nil {
-				mg.env.Log.Warn("disk has a new mount point", "disk", e.Disk, "path", o.Path, "before", e.Path)
-				if err = mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Path = o.Path }); err != nil {
-					return err
-				}
-				e.Path = o.Path
-			}
-		}
-		if err != nil && !errors.Is(err, errStuckDisk) {
-			continue
-		}
-		if err == nil && store != nil {
-			err = store.AddDisk(mg.storeDisk(e))
-		}
-		if vault.Exhausted(err) {
-			continue // the next time
-		}
-		failed := ""
-		if err != nil {
-			failed = err.Error()
-		}
-		if err := mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Failed, e.Gone = failed, false }); err != nil {
-			return err
-		}
-		if err != nil {
-			mg.env.Log.Error("disk is back but cannot be used", "disk", e.Disk, "path", e.Path, "err", err)
-			continue
-		}
-		mg.env.Log.Info("disk is back", "disk", e.Disk, "path", e.Path)
-		if store != nil {
-			mg.compareSoon() // what was made again elsewhere meanwhile is removed from it
+	for _, e := range mg.member.Disks() {
+		if e.Gone {
+			mg.attachFailed(e)
+			mg.observe() // the node's first announcement must ask for the grace
 		}
 	}
 	return nil
@@ -137,22 +87,8 @@ func (mg *Manager) Run(ctx context.Context) {
 func (mg *Manager) tendDisks(ctx context.Context, by catalog.Principal, asked place.DiskID) error {
 	mg.tending <- struct{}{}
 	defer func() { <-mg.tending }()
-	seen := mg.store.Disks()
-	mg.diskRooms.Store(&seen)
-	for _, d := range seen[1:] {
-		at := slices.IndexFunc(mg.member.Disks(), func(e member.DiskEntry) bool { return e.Disk == d.ID && e.Failed == "" })
-		if d.Failed == nil || at < 0 {
-			continue
-		}
-		mg.env.Log.Error("disk failed; rebuilding its shards elsewhere", "disk", d.ID, "path", mg.member.Disks()[at].Path, "err", d.Failed)
-		err := mg.member.ChangeDisk(d.ID, func(e *member.DiskEntry) {
-			e.Failed, e.Gone = d.Failed.Error(), errors.Is(d.Failed, erasure.ErrDiskGone)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if err := mg.takeBack(mg.store); err != nil {
+	err := errors.Join(mg.recordFailures(ctx), mg.takeBack())
+	if mg.observe(); err != nil {
 		return err
 	}
 	entries := mg.member.Disks()
@@ -215,6 +151,8 @@ func (mg *Manager) tendDisk(ctx context.Context, by catalog.Principal, e member.
 	switch {
 	case err != nil:
 		return err
+	case !empty && mg.wentWithin(e.Disk, mountDelayMax): // failing would cancel its retirement
+		return nil
 	case !empty && e.Failed != "" && r.State == catalog.DiskRetiring:
 		return set(catalog.DiskFailed)
 	case !empty:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -81,3 +82,16 @@ type listOf struct {
 }
 
 func (l listOf) Disks() []member.DiskEntry { return slices.Clone(l.disks) }
+
+func TestNoDiskIsAddedWhereTheServiceLosesIt(t *testing.T) {
+	fs := vfs.NewMem()
+	if err := errors.Join(vault.MakeDir(fs, "/tmp"), vault.MakeDir(fs, "/usr/local/d")); err != nil {
+		t.Fatal(err)
+	}
+	mg := &Manager{member: listOf{}, env: config.Env{FS: fs}}
+	for path, refused := range map[string]bool{"/tmp": true, "/tmp/d": true, "/home/d": true, "/usr/local/d": false} {
+		if err := mg.vacantDisk(path, true); (err != nil) != refused || refused && !strings.Contains(err.Error(), "cannot see") {
+			t.Errorf("%s: got %v, want refused %t", path, err, refused)
+		}
+	}
+}

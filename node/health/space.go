@@ -41,8 +41,11 @@ func (rep *Reporter) examineShardSpace(note noting) {
 // examineFailedDisks reports the failed disks. Such a disk is only a warning once its shards are
 // rebuilt. Finding that out reads all packs, so rebuilt may be nil.
 func (rep *Reporter) examineFailedDisks(note noting, rebuilt func(place.DiskID) bool) {
-	const remedy = "Find the drive with osteon disk list. Mount a replacement and run osteon disk add, or run osteon disk retire to go on without it."
 	for _, e := range rep.member.Disks() {
+		remedy := "Find the drive with osteon disk list. Mount a replacement and run osteon disk add, or run osteon disk retire to go on without it."
+		if e.Gone {
+			remedy = "Mount the disk for writing, and the node uses it again. If it is dead, replace it and run osteon disk add, or run osteon disk retire."
+		}
 		if e.Failed != "" && e.Failed != disks.CalledLost && !e.Retired {
 			note("disk "+e.Path, worse(true, rebuilt == nil || !rebuilt(e.Disk)), remedy, "the disk has failed and is not used: %s", e.Failed)
 		}

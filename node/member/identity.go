@@ -137,10 +137,10 @@ type DiskEntry struct {
 	// Failed says why nothing is written to it any more; the node starts without it, and tells people of it until it is used again, another is in its place
 	// or it is called lost. Retired disks hold nothing, and are struck off at the next start.
 	Failed string `json:"failed,omitempty"`
-	// Gone says that it failed because it was unmounted: it is used again when it is back.
+	// Gone says that it failed because it was unmounted or read-only: it is used again when it is back.
 	Gone    bool `json:"gone,omitempty"`
 	Retired bool `json:"retired,omitempty"`
-	// Unmarked is set from a restore until the next start, which may then mark the disk as its own again.
+	// Unmarked is set from a restore until the node uses the disk. Until then it may write a new mark.
 	Unmarked bool `json:"unmarked,omitempty"`
 	// Devices are the drives as they were last known: of a dead one the kernel may tell nothing any more.
 	Devices []Device `json:"devices,omitempty"`

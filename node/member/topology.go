@@ -156,6 +156,7 @@ func (t *Topology) addDisks(p *place.Node, disks []catalog.DiskRecord) {
 			p.Disks = []place.Disk{{ID: p.Disk, Free: room(p.Disk)}}
 		}
 		one := place.Disk{ID: d.Disk, Leaving: d.State != catalog.DiskActive, Lost: d.State >= catalog.DiskFailed}
+		one.Awaited = d.State == catalog.DiskFailed && room(d.Disk) != 0 // see disks.Manager.Rooms
 		if !one.Leaving {
 			one.Free = room(d.Disk)
 		}

@@ -90,7 +90,10 @@ func TestDisksComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.wantAllReadable(objects)
-		s.ring.Await("what the lost disk had is made anew", func() bool { return s.disk("a1", "/gone").State == "failed" && s.disk("a1", "/gone").Holds.Shards == 0 })
+		if _, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/gone", Lost: true}); err != nil { // ends the grace
+			t.Fatal(err)
+		}
+		s.ring.Await("what the lost disk had is made anew", func() bool { return s.disk("a1", "/gone").State == "retired" && s.disk("a1", "/gone").Holds.Shards == 0 })
 		s.wantSound(objects)
 
 		r, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/old"})
@@ -151,11 +154,20 @@ func TestFailedDiskIsMissed(t *testing.T) {
 			if err := a.Disk.Mount().Rename("/b", "/elsewhere"); err != nil {
 				t.Fatal(err)
 			}
+			s.ring.Await("the disk is gone", func() bool { return s.disk("a1", "/b").Gone })
+		}
+		awaitRebuild := func() {
+			held := s.disk("a1", "/b").Holds.Shards
+			time.Sleep(10*time.Minute - 10*time.Second) // almost the default of repair.grace
+			if got := s.disk("a1", "/b").Holds.Shards; got != held || got == 0 || !place.Lost(s.node("b1").Node().Topology())[id] {
+				t.Errorf("within the grace the disk has %d of %d shards; want all, and b1 to know of the fault", got, held)
+			}
 			s.ring.Await("what the disk had is made anew", func() bool { return s.disk("a1", "/b").State != "active" && s.disk("a1", "/b").Holds.Shards == 0 })
 			time.Sleep(time.Minute)
 			s.wantFailedDisks("a1", "/b")
 		}
 		unmount()
+		awaitRebuild()
 		a.Stop()
 		a.Start()
 		s.ring.AwaitReady()
@@ -179,7 +191,7 @@ func TestFailedDiskIsMissed(t *testing.T) {
 	})
 }
 
-// A node does not start without a disk that it uses, until somebody says that it is lost. One that was retired is not missed.
+// The disk of a stopped node can be called lost, and be added again. One that was retired is not missed.
 func TestNodeWantsItsDisks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -193,9 +205,6 @@ func TestNodeWantsItsDisks(t *testing.T) {
 		a.Stop()
 		if err := a.Disk.Mount().Rename("/b", "/elsewhere"); err != nil {
 			t.Fatal(err)
-		}
-		if err := a.TryStart(); err == nil || !strings.Contains(err.Error(), "mount it") || !strings.Contains(err.Error(), "disk retire "+id.String()+" --lost") {
-			t.Fatalf("started without its disk: %v", err)
 		}
 		if r, err := disks.LoseDisk(a.Config(), a.Env(), disks.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
 			t.Fatalf("call it lost: %+v, %v", r, err)
@@ -251,4 +260,60 @@ func TestSwappedDisksAreNoticed(t *testing.T) {
 		s.wantSound(objects)
 		s.ring.Close()
 	})
+}
+
+// A node starts without a disk, and then with a read-only one. No shard moves, and no admin acts.
+func TestNodeStartsWithoutADisk(t *testing.T) {
+	t.Parallel()
+	for _, sites := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScenario(t, 75, sites, 1, func(*config.Config) {})
+			a := s.node("a1")
+			s.addDisk("a1", "/b")
+			var objects []*object
+			for s.disk("a1", "/b").Holds.Shards == 0 {
+				objects = append(objects, s.sealSome(1)...)
+			}
+			held := s.disk("a1", "/b").Holds.Shards
+			move := func(from, to string) {
+				if err := a.Disk.Mount().Rename(from, to); err != nil {
+					t.Fatal(err)
+				}
+			}
+			wantGone := func(why string) {
+				t.Helper()
+				s.ring.AwaitReady()
+				time.Sleep(30 * time.Second)
+				if d := s.disk("a1", "/b"); !d.Gone || !strings.Contains(d.Why, why) || d.Holds.Shards != held {
+					t.Fatalf("%d sites: got %+v, want %q and %d shards", sites, d, why, held)
+				}
+				s.wantFailedDisks("a1", "/b")
+				objects = append(objects, s.sealSome(1)...)
+			}
+			a.Stop()
+			move("/b", "/elsewhere")
+			a.Start()
+			wantGone("not mounted")
+
+			a.Disk.Watch(func(_ Op, name string) error {
+				if strings.HasPrefix(name, "/b/") {
+					return syscall.EROFS
+				}
+				return nil
+			})
+			move("/elsewhere", "/b")
+			wantGone("read-only")
+			s.wantAllReadable(objects)
+			a.Stop()
+			a.Start()
+			wantGone("read-only")
+			s.wantAllReadable(objects)
+
+			a.Disk.Watch(nil)
+			s.ring.Await("the disk is used again", func() bool { return s.disk("a1", "/b").State == "active" })
+			s.wantFailedDisks("a1")
+			s.wantSound(objects)
+			s.ring.Close()
+		})
+	}
 }
