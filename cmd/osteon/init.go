@@ -54,6 +54,9 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	if err != nil {
 		return fmt.Errorf("%w: --site: %w", term.ErrUsage, err)
 	}
+	if err := g.prepareServiceDir(cfg); err != nil {
+		return err
+	}
 	result, err := node.Init(ctx, cfg, config.Env{}, node.InitRequest{
 		RingName: parse.Trim(c.Ring), NodeName: parse.Trim(c.Name), Site: site, Backup: backup,
 		Escrow: true, RecoveryKey: c.SaveRecoveryKey,

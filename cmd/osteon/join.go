@@ -37,6 +37,9 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
+	if err := g.prepareServiceDir(cfg); err != nil {
+		return err
+	}
 	join := member.Join
 	if c.Adopt {
 		join = node.Adopt

@@ -105,7 +105,7 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	defer table.Close()
 	backup := rescue.NewBackupReader(table)
-	cfg, to := rescue.Config{FS: vfs.Default, Table: backup, Shards: dirs, Copies: copies, Out: c.Out, Original: c.Original, Log: log}, filepath.Clean(c.Out)
+	cfg, to := rescue.Config{FS: callerFS(), Table: backup, Shards: dirs, Copies: copies, Out: c.Out, Original: c.Original, Log: log}, filepath.Clean(c.Out)
 	node.PrepareRescue(ctx, &cfg, nodes)
 	for _, j := range cfg.Unopened {
 		log.Warn("journal not read in full; it may hold instances that were not sealed", "dir", j.Dir, "err", j.Why)

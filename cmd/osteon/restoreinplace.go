@@ -51,6 +51,9 @@ func (c restoreBeginCmd) inPlace(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
+	if err := g.prepareServiceDir(cfg); err != nil {
+		return err
+	}
 	r, err := node.RestoreInPlace(ctx, cfg, config.Env{}, req)
 	if err != nil {
 		return err

@@ -71,17 +71,48 @@ func (c setupCmd) Run(ctx context.Context, g *Globals, parsed *kong.Context) err
 		cfg.Dir = cmp.Or(cfg.Dir, g.Dir, packagedDir)
 	}
 	cfg.Dir = cmp.Or(cfg.Dir, g.Dir)
+	if hasPlaceholder(cfg) {
+		cfg.Dir = cmp.Or(g.Dir, cfg.Dir)
+	}
 	cfg.Fill()
-	isNew := cfg.Dir == "" || !member.Enrolled(cfg, config.Env{})
-	if isNew {
+	r := setupResult{Created: cfg.Dir == "" || !member.Enrolled(cfg, config.Env{}), Config: g.File}
+	switch {
+	case r.Created:
 		cfg, err = c.create(ctx, g, m, file, cmp.Or(g.Dir, cfg.Dir))
-	} else {
+	case hasPlaceholder(cfg):
+		cfg, err = c.takeBack(g, m, file, cfg.Dir)
+		r.Warnings = []string{"The node has a new configuration. If the old one had other settings, such as root_key, " +
+			"copy or issuer, add them to " + g.File + " and restart the node."}
+	default:
 		err = c.checkUnchanged(g, file, cfg)
 	}
 	if err != nil {
 		return err
 	}
-	return c.start(ctx, g, m, cfg, setupResult{Created: isNew, Config: g.File})
+	return c.start(ctx, g, m, cfg, r)
+}
+
+// takeBack writes the configuration for a node whose data has outlived a purge or a new system.
+func (c *setupCmd) takeBack(g *Globals, m machine, file *setupFile, dir string) (cfg config.Config, err error) {
+	id, err := member.LoadIdentity(config.Env{}.Filled().FS, dir)
+	if err != nil {
+		return cfg, err
+	}
+	if len(c.Host) == 0 {
+		return cfg, fmt.Errorf("%w: %s holds the node %s; to take it back, give --host, "+
+			"the name or IP address by which others reach this machine", term.ErrUsage, dir, id.Name)
+	}
+	c.Witness = c.Witness || id.Witness
+	if cfg, err = c.configure(file, dir); err != nil {
+		return cfg, err
+	}
+	if err := cmp.Or(c.checkUnchanged(g, file, cfg), checkPortsFree(cfg)); err != nil {
+		return cfg, err
+	}
+	if err := m.prepare(file, dir); err != nil {
+		return cfg, err
+	}
+	return cfg, markNewNode(m, file, dir, id.Ring)
 }
 
 // readFlags checks and cleans the values that were given so far.

@@ -180,6 +180,16 @@ func TestSetupHarmsNothing(t *testing.T) {
 	if after, _ := os.ReadFile(file); !bytes.Equal(before, after) {
 		t.Errorf("the configuration has changed:\n%s", after)
 	}
+
+	// After a purge and a new installation, the data is there and the configuration is the packaged one.
+	packaged := []byte(readPage(t, "deploy/osteon.yaml"))
+	if err := errors.Join(os.Rename(dir+".unmounted", dir), os.WriteFile(file, packaged, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	want(exitUsage, "cannot change its name, site", "--site=b")
+	want(exitOK, "has a new configuration")
+	want(exitOK, "was already set up")
+	want(exitUsage, "To set hosts", "--host=localhost")
 }
 
 func TestSetupRunsNoNodeAsTheWrongUser(t *testing.T) {

@@ -153,10 +153,15 @@ func usualAddress(host string, p setupPort) string {
 	return "0.0.0.0:" + p.number
 }
 
+// hasPlaceholder reports whether a configuration is still the packaged one, with which no node runs.
+func hasPlaceholder(cfg config.Config) bool {
+	return strings.HasPrefix(cfg.Link.Advertise, "HOST.hospital.example:")
+}
+
 // withoutDerived clears the values that no admin has chosen: the placeholders of the packaged
 // file, and the addresses that a failed setup has derived from its host.
 func withoutDerived(cfg config.Config) config.Config {
-	if strings.HasPrefix(cfg.Link.Advertise, "HOST.hospital.example:") {
+	if hasPlaceholder(cfg) {
 		cfg.Link.Advertise = ""
 	}
 	if cfg.HTTP.Listen == "127.0.0.1:8104" && cfg.HTTP.TLSCert == "" && !isProxiedOnLoopback(cfg) {

@@ -92,7 +92,7 @@ func (m machine) prepare(file *setupFile, dir string) error {
 	if m.systemd != nil && isBelow(dir, "/home", "/root", "/tmp", "/var/tmp", "/run/user") {
 		return fmt.Errorf("%w: the service cannot see %s; choose a directory such as /srv/osteon", term.ErrUsage, dir)
 	}
-	if err := m.makeDir(dir); err != nil {
+	if err := m.ownDir(dir); err != nil {
 		return err
 	}
 	etc, group := filepath.Dir(file.path), int(m.user.Gid)
@@ -101,6 +101,19 @@ func (m machine) prepare(file *setupFile, dir string) error {
 		return err
 	}
 	return errors.Join(os.Chown(etc, -1, group), os.Chmod(etc, info.Mode()|0o050), file.save(group))
+}
+
+// ownDir makes a missing data directory for the node's user. It also gives that user an empty one,
+// such as a new volume.
+func (m machine) ownDir(dir string) error {
+	if err := m.makeDir(dir); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" }) {
+		return err
+	}
+	return os.Lchown(dir, int(m.user.Uid), int(m.user.Gid))
 }
 
 func (m machine) makeDir(dir string) error {
@@ -128,7 +141,7 @@ type launch struct {
 	ended func(context.Context) error
 }
 
-// checkOwner refuses the node of another user, who could not read the files that it would write.
+// checkOwner refuses a node whose files its user could not read.
 func (m machine) checkOwner(dir string) error {
 	info, err := os.Stat(filepath.Join(dir, "node"))
 	if err != nil {
@@ -138,9 +151,9 @@ func (m machine) checkOwner(dir string) error {
 	if m.user != nil {
 		runner = m.user.Uid
 	}
-	if owner := info.Sys().(*syscall.Stat_t).Uid; owner != runner {
+	if owner := statOf(info).Uid; owner != runner && runner != 0 {
 		return fmt.Errorf("%w: the node in %s belongs to user ID %d, but would run as user ID %d; "+
-			"start it as its owner", term.ErrUsage, dir, owner, runner)
+			"start it as its owner, or run: chown -RH %d %s", term.ErrUsage, dir, owner, runner, runner, dir)
 	}
 	return nil
 }
@@ -157,6 +170,7 @@ func (m machine) spawn(configFile, dir string) (launch, error) {
 	var log *os.File
 	err = m.asUser(func() (err error) {
 		log, err = os.OpenFile(filepath.Join(dir, "osteon.log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		log, err = inherited(filepath.Join(dir, "osteon.log"), log, err)
 		return err
 	})
 	if err != nil {

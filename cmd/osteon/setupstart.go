@@ -69,7 +69,9 @@ func (c *setupCmd) start(ctx context.Context, g *Globals, m machine, cfg config.
 	case c.NoStart:
 		return g.print(r, func(w io.Writer) { r.write(w, m, cfg) })
 	case m.systemd != nil:
-		l, err = m.systemd.start(ctx, cfg.Dir)
+		if err = m.checkOwner(cfg.Dir); err == nil { // a reinstalled system may have other user IDs
+			l, err = m.systemd.start(ctx, cfg.Dir)
+		}
 	default:
 		l, err = m.spawn(g.File, cfg.Dir)
 	}
