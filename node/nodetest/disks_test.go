@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/node"
 	"osteon/node/config"
 	"osteon/node/disks"
 	"osteon/node/health"
@@ -90,10 +91,7 @@ func TestDisksComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.wantAllReadable(objects)
-		if _, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/gone", Lost: true}); err != nil { // ends the grace
-			t.Fatal(err)
-		}
-		s.ring.Await("what the lost disk had is made anew", func() bool { return s.disk("a1", "/gone").State == "retired" && s.disk("a1", "/gone").Holds.Shards == 0 })
+		s.ring.Await("what the lost disk had is made anew", func() bool { return s.disk("a1", "/gone").State == "failed" && s.disk("a1", "/gone").Holds.Shards == 0 })
 		s.wantSound(objects)
 
 		r, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/old"})
@@ -143,7 +141,10 @@ func TestDisksComeAndGo(t *testing.T) {
 func TestFailedDiskIsMissed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 74, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(2 * time.Second) })
+		s := newScenario(t, 74, 3, 1, func(cfg *config.Config) {
+			defaultWaits(cfg)
+			cfg.Seal.Quiet, cfg.Repair.Grace = config.Duration(2*time.Second), config.Duration(time.Minute)
+		})
 		a := s.node("a1")
 		id := s.addDisk("a1", "/b")
 		var objects []*object
@@ -158,7 +159,7 @@ func TestFailedDiskIsMissed(t *testing.T) {
 		}
 		awaitRebuild := func() {
 			held := s.disk("a1", "/b").Holds.Shards
-			time.Sleep(10*time.Minute - 10*time.Second) // almost the default of repair.grace
+			time.Sleep(50 * time.Second)
 			if got := s.disk("a1", "/b").Holds.Shards; got != held || got == 0 || !place.Lost(s.node("b1").Node().Topology())[id] {
 				t.Errorf("within the grace the disk has %d of %d shards; want all, and b1 to know of the fault", got, held)
 			}
@@ -262,12 +263,15 @@ func TestSwappedDisksAreNoticed(t *testing.T) {
 	})
 }
 
+// defaultWaits undoes the short times that a scenario draws.
+func defaultWaits(cfg *config.Config) { cfg.Repair.Grace, cfg.Seal.Anew = 0, 0 }
+
 // A node starts without a disk, and then with a read-only one. No shard moves, and no admin acts.
 func TestNodeStartsWithoutADisk(t *testing.T) {
 	t.Parallel()
 	for _, sites := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newScenario(t, 75, sites, 1, func(*config.Config) {})
+			s := newScenario(t, 75, sites, 1, defaultWaits)
 			a := s.node("a1")
 			s.addDisk("a1", "/b")
 			var objects []*object
@@ -288,7 +292,7 @@ func TestNodeStartsWithoutADisk(t *testing.T) {
 					t.Fatalf("%d sites: got %+v, want %q and %d shards", sites, d, why, held)
 				}
 				s.wantFailedDisks("a1", "/b")
-				objects = append(objects, s.sealSome(1)...)
+				objects = append(objects, s.sealOne(7500+len(objects)))
 			}
 			a.Stop()
 			move("/b", "/elsewhere")
@@ -316,4 +320,28 @@ func TestNodeStartsWithoutADisk(t *testing.T) {
 			s.ring.Close()
 		})
 	}
+}
+
+// A missing disk may hold the packs that were sealed after the backup.
+func TestRestoreWaitsForAMissingDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 76, 1, 1, sealByHand)
+		a := s.node("a1")
+		key := a.BeginBackups()
+		s.addDisk("a1", "/b")
+		s.addDisk("a1", "/dead")
+		time.Sleep(time.Minute)
+		a.Stop()
+		s.ring.must(a.Disk.Mount().Rename("/b", "/elsewhere"))
+		s.ring.must(a.Disk.Mount().RemoveAll("/dead"))
+		a.RestoreInPlace(node.RestoreRequest{Identity: key})
+		s.wantError(s.finishRestore(true), "the disk /b of a1 is missing")
+		s.ring.must(a.Disk.Mount().Rename("/elsewhere", "/b"))
+		_, err := a.Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/dead", Lost: true})
+		s.ring.must(err)
+		time.Sleep(10 * time.Second)
+		s.ring.must(s.finishRestore(false))
+		s.ring.Close()
+	})
 }

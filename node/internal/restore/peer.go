@@ -108,6 +108,10 @@ func (s *Service) answer(ctx context.Context, q question) (a answer, err error) 
 	disks := []place.DiskID{s.m.Self().Disk}
 	for _, e := range s.m.Disks() {
 		disks = append(disks, e.Disk)
+		if e.Gone && !e.Retired && (q.Strays != nil || len(q.Has) > 0) { // it may hold packs that the backup lacks
+			return a, fmt.Errorf("the disk %s of %s is missing or read-only; mount it, or give it up there with osteon disk retire --lost",
+				e.Path, s.m.Self().Name)
+		}
 	}
 	for _, name := range q.Has {
 		a.Has = append(a.Has, slices.ContainsFunc(disks, func(disk place.DiskID) bool {

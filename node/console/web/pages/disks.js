@@ -59,7 +59,7 @@ function verdict(answers) {
   const silent = answers.filter(({ problem }) => problem).map(({ node }) => node.name);
   const alarms = [
     failed > 0 && banner("bad", `${count(failed, "disk has", "disks have")} failed`,
-      h("p", null, "Locate the drive, swap it, and add the new one. Jobs shows how far the rebuild is.")),
+      h("p", null, "If the disk is only unmounted, mount it. Otherwise locate the drive, swap it, and add the new one. Jobs shows how far the rebuild is.")),
     faulty > 0 && banner("warn", `${count(faulty, "disk reports", "disks report")} errors`,
       h("p", null, "Retire such a disk before it fails. If it is the main disk of a node, drain the node.")),
     full > 0
@@ -148,7 +148,7 @@ async function addDisk(reload) {
     content: [
       field("Node", node),
       field("Mount point", path,
-        "An empty directory where the new disk is mounted. The node will not start without this disk."),
+        "An empty directory where the new disk is mounted."),
       choice("Allow a directory on a disk that is in use", shared,
         "For trials only. It adds neither space nor safety."),
       disclosure("How to prepare a disk",
