@@ -41,15 +41,16 @@ func (r *record) qualify(p *types.Package) string {
 
 var (
 	unexportedName = regexp.MustCompile(`\w\.[a-z]`)
-	compilerName   = regexp.MustCompile(`#rv\d+ `) // given to unnamed results in export data
+	compilerName   = regexp.MustCompile(`#rv\d+ `) // given to blank results in export data
 )
 
 // spell returns t as source, or "" if a program outside its package cannot write it.
 func (r *record) spell(t types.Type) string {
-	if unexportedName.MatchString(types.TypeString(t, (*types.Package).Name)) {
+	isInternal := strings.Contains(t.String(), "/internal/")
+	if isInternal || unexportedName.MatchString(types.TypeString(t, (*types.Package).Name)) {
 		return ""
 	}
-	return compilerName.ReplaceAllString(types.TypeString(t, r.qualify), "")
+	return compilerName.ReplaceAllString(types.TypeString(t, r.qualify), "_ ")
 }
 
 func (r *record) addPackage(p *types.Package) {
