@@ -31,7 +31,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more fuzz-short race video dense corpus-pages samba journey guide helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more life fuzz-short race video dense corpus-pages samba journey guide helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -102,7 +102,7 @@ dev: build ## start an empty ring of three sites here, in the foreground
 
 .PHONY: check
 check: ## gofmt, go mod tidy, vet and staticcheck, over the tests of all tiers too
-	@unformatted=$$("$$($(GO) env GOROOT)/bin/gofmt" -l bench cmd dicomsvc erasure internal node raft) && [ -z "$$unformatted" ] || { echo "run gofmt on: $$unformatted"; exit 1; }
+	@unformatted=$$("$$($(GO) env GOROOT)/bin/gofmt" -l bench cmd dicomsvc docs erasure node raft) && [ -z "$$unformatted" ] || { echo "run gofmt on: $$unformatted"; exit 1; }
 	$(GO) mod tidy -diff
 	$(ROOMY) $(GO) vet -tags full,long $(PACKAGES)
 	$(ROOMY) $(GO) tool staticcheck -tags full,long $(PACKAGES)

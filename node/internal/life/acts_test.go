@@ -204,7 +204,7 @@ func (w *world) attach() *study {
 }
 
 func (w *world) migrate() *study {
-	people := where(w.people, func(p *person) bool { return !p.erased && w.clear(p) && p.request == nil })
+	people := where(w.people, func(p *person) bool { return !p.erased && w.clear(p) })
 	need(len(people) > 1 && !slices.ContainsFunc(w.studies, func(s *study) bool { return s.old }))
 	w.eventually(w.checkQuestions)
 	const header = "old id,new id,new issuer\n"
