@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bufio"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"crypto/x509"
@@ -172,12 +173,18 @@ func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x5
 // expired before the given time. Errors: ErrBackup and those of the store.
 //
 // Several backups may follow each other in r. Restore merges them, and stops at the first error.
+// Only a log with two versions does not stop it: it keeps the first, and reports that at the end.
 func Restore(ctx context.Context, store *audit.Store, r io.Reader, expiredBefore time.Time) (entries int64, cas []*x509.Certificate, err error) {
 	to := newShelf(store)
+	var forked error
 	take := func(p piece) error {
 		had := to.size(p.run.Log)
 		err := to.add(p, expiredBefore.Add(clockSlack))
-		if errors.Is(err, audit.ErrDiverged) || errors.Is(err, audit.ErrGap) {
+		if errors.Is(err, audit.ErrDiverged) || forked != nil && errors.Is(err, audit.ErrGap) {
+			forked = cmp.Or(forked, fmt.Errorf("%w: %w", ErrBackup, err))
+			return nil
+		}
+		if errors.Is(err, audit.ErrGap) {
 			return fmt.Errorf("%w: %w", ErrBackup, err)
 		}
 		entries += min(int64(len(p.run.Entries)), to.size(p.run.Log)-had)
@@ -195,7 +202,7 @@ func Restore(ctx context.Context, store *audit.Store, r io.Reader, expiredBefore
 			return entries, cas, err
 		}
 		if _, err := backups.Peek(1); errors.Is(err, io.EOF) {
-			return entries, cas, nil
+			return entries, cas, forked
 		} else if err != nil {
 			return entries, cas, fmt.Errorf("%w: %w", ErrBackup, err)
 		}

@@ -22,6 +22,7 @@
 //
 // A node that receives entries of one of its own logs must have lost them. It records the loss in its
 // current log before it takes them back. Verify reports the loss until an admin accepts it.
+// A node that has signed two versions of a log reports a loss too, and keeps the records of both.
 //
 // # Formats
 //

@@ -129,6 +129,10 @@ func (k *Keeper) push(ctx context.Context, id place.NodeID, log string, from, to
 	sent, err := k.send(ctx, id, log, from, to)
 	if errors.Is(err, audit.ErrDiverged) || sent > k.shelf.size(log) {
 		k.abandon(log)
+		k.update(id, func(p *peer) { p.compareIn = 0 })
+		if log != k.store.Own() { // the new log need not wait
+			err = nil
+		}
 	}
 	k.update(id, func(p *peer) {
 		p.pushing, p.sent = false, sent
@@ -203,11 +207,14 @@ func (k *Keeper) pull(ctx context.Context, id place.NodeID) error {
 	var first error
 	for _, o := range r.Offers {
 		err := k.fetch(ctx, id, o)
+		if errors.Is(err, audit.ErrDiverged) && writes(k.cfg.Self, o.Log) {
+			// A pull from another node may have given way meanwhile.
+			if err = k.giveWay(ctx, id, o); err == nil || errors.Is(err, audit.ErrDiverged) {
+				err = k.fetch(ctx, id, o)
+			}
+		}
 		if isAway(err) || errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
-		}
-		if errors.Is(err, audit.ErrDiverged) {
-			k.abandon(o.Log)
 		}
 		if first == nil && err != nil {
 			first = fmt.Errorf("audit log %q: %w", o.Log, err)

@@ -59,6 +59,8 @@ type Keeper struct {
 	starting gate // held over I/O by start and abandon
 	started  bool
 
+	givingWay gate // held over I/O by giveWay
+
 	mu    sync.Mutex
 	peers map[place.NodeID]*peer
 	lost  map[string]int64 // by log: the entry up to which a loss is on record
@@ -71,7 +73,7 @@ func New(cfg Config) *Keeper {
 		cfg.Jobs = cluster.NewJobs(cfg.Name, cfg.Now, cfg.Log)
 	}
 	k := &Keeper{
-		cfg: cfg, store: cfg.Store, shelf: newShelf(cfg.Store), starting: make(gate, 1),
+		cfg: cfg, store: cfg.Store, shelf: newShelf(cfg.Store), starting: make(gate, 1), givingWay: make(gate, 1),
 		peers: map[place.NodeID]*peer{}, lost: map[string]int64{},
 	}
 	if err := k.start(); err != nil {

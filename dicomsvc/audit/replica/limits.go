@@ -29,6 +29,8 @@ const (
 	frameBytesMax = 8 << 20
 	// stepsMax bounds the proofs in a seal. Each node that passes on a partial replica adds one.
 	stepsMax = 64
+	// copiesQueuedMax keeps the copies of a forked log from filling the store's queue.
+	copiesQueuedMax = 32
 	// problemsMax bounds the problems that one node reports.
 	problemsMax = 1000
 

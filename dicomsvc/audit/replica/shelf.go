@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -119,6 +120,19 @@ func (s *shelf) keep(log string, one seal) error {
 	defer s.mu.Unlock()
 	s.seals[log] = one
 	return nil
+}
+
+// drop removes a log and its seal.
+func (s *shelf) drop(ctx context.Context, log string) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.store.Keep(sealPrefix+log, nil); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	delete(s.seals, log)
+	s.mu.Unlock()
+	return s.store.Drop(ctx, log)
 }
 
 // size returns how many entries of a log are both stored and sealed.

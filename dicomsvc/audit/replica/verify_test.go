@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -87,24 +90,64 @@ func TestRestoredNodeKeepsBothHistories(t *testing.T) {
 	}
 }
 
-func TestForkedLogIsAbandoned(t *testing.T) {
-	r := newRing(t)
-	a, b := r.add("a"), r.add("b")
-	a.write("alice")
-	a.Flush(t.Context())
-	log := a.store.Own()
-	a.restart(vfs.NewMem()) // as if its memory went back too
-	must(0, a.store.Begin(log))
-	a.write("bob")
-	a.Flush(t.Context())
-	if a.store.Own() == log {
-		t.Fatal("the node still writes a log that the other node refuses")
+func TestForkedLogKeepsBothBranches(t *testing.T) {
+	for name, c := range map[string]struct {
+		undone, since []string
+		restarts      bool
+	}{
+		"the undone branch is longer": {undone: []string{"alice", "bob", "carol"}, since: []string{"dan"}},
+		"the new branch is longer":    {undone: []string{"alice"}, since: []string{"bob", "carol", "dan"}},
+		"the node restarts first":     {undone: []string{"alice", "bob", "carol"}, since: []string{"dan"}, restarts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRing(t)
+			a, b, third := r.add("a"), r.add("b"), r.add("c")
+			common := a.writeMany()
+			a.write(c.undone...)
+			b.CatchUp(t.Context())
+			third.CatchUp(t.Context())
+			log := a.store.Own()
+			a.restart(vfs.NewMem()) // as if its memory went back too
+			must(0, a.store.Begin(log))
+			a.writeMany()
+			a.write(c.since...)
+			must(a.store.Append(audit.Record{AddsTo: new(int64(7)), Time: noon, Requests: 4}))
+			a.write()
+			var early bytes.Buffer
+			must(0, a.WriteBackup(t.Context(), &early))
+			if c.restarts {
+				a.restart(a.fs)
+			} else if a.push(t.Context(), b.node.ID, log, common, a.shelf.size(log)); a.store.Own() == log {
+				t.Fatal("the node still writes a log that the other nodes refuse")
+			}
+			a.write("erin")
+			a.wantReport(fmt.Sprintf("a: the entries from %d on differed", common))
+			must(a.Accept(t.Context(), "root", "rolled back"))
+			for _, n := range []*testNode{a, b, third} {
+				n.wantReport()
+				for user, want := range map[string]int64{"alice": 1, "bob": 1, "carol": 1, "dan": 1, "erin": 1, "user7": 5, "user1999": 1} {
+					if got := requestsOf(t, n.store, user); got != want {
+						t.Errorf("node %s has %d requests of %s, want %d", n.node.Name, got, user, want)
+					}
+				}
+			}
+
+			both := append(early.Bytes(), a.backup()...)
+			a.write("fred")
+			restored := openStore(t, vfs.NewMem())
+			_, _, err := Restore(t.Context(), restored, bytes.NewReader(append(both, a.backup()...)), time.Time{})
+			if got := requestsOf(t, restored, "fred"); got != 1 || !errors.Is(err, ErrBackup) {
+				t.Errorf("a backup with both versions gives %d later requests and the error %v", got, err)
+			}
+		})
 	}
-	a.write("carol")
-	b.wantReport("differ")
-	if got, want := b.readers(), "alice carol"; got != want {
-		t.Errorf("the other node lists %q, want %q", got, want)
+}
+
+func requestsOf(t *testing.T, store *audit.Store, user string) (n int64) {
+	for _, r := range must(store.List(t.Context(), audit.Filter{User: user}, "", 100)).Records {
+		n += r.Requests
 	}
+	return n
 }
 
 func TestVerifyFindsEarlyExpiry(t *testing.T) {
