@@ -46,6 +46,11 @@ func (rep *Reporter) examinePeers(ctx context.Context, all *findings) {
 			bulk = link.BulkQUIC.String()
 		}
 		h, found, remedy := judgePath(c, ports[i], bulk)
+		if ports[i].Tested && !ports[i].UDP && !ports[i].TCP { // it answers, so it is running
+			remedy = fmt.Sprintf("That node connects from %s. If its address has changed, correct its "+
+				"link.advertise and restart it. Otherwise allow UDP and TCP to its link port.",
+				connectionsTo(rep.member.Link(), peers[i].ID).Address)
+		}
 		note("link to "+c.Name, h, remedy, "%s", found)
 	}
 	examineClock(clocks, note)

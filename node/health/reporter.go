@@ -118,6 +118,7 @@ type Reporter struct {
 
 	lastOwed    atomic.Pointer[owedCount]
 	lastPeers   atomic.Pointer[findings]
+	address     addressWatch
 	quick       quickCache
 	packKeys    *packKeyCheck
 	codecSearch atomic.Pointer[codecSearch]
@@ -135,6 +136,8 @@ func New(cfg Config) *Reporter {
 		return err
 	}}
 	m.Handle(member.CallFindings, rep.answerFindings)
+	rep.address.member, rep.address.advertised = m, cfg.LinkAddress
+	m.Handle(member.CallReach, rep.address.answer)
 	return rep
 }
 
@@ -143,5 +146,6 @@ func (rep *Reporter) Run(ctx context.Context) {
 	peers := peerWatch{rep, map[place.NodeID]peerState{}}
 	rep.member.Jobs().Run(ctx, nil, rep.certificateJob(), rep.packKeys.job(),
 		cluster.Job{Name: "watch clocks and links", Every: watchEvery, Step: peers.step},
+		cluster.Job{Name: "watch link.advertise", Every: watchEvery, Step: rep.address.step},
 		cluster.Job{Name: "refresh slow checks", Every: watchEvery, Step: rep.quick.refresh})
 }

@@ -48,6 +48,8 @@ type Request struct {
 	Jobs bool `json:"jobs,omitempty"`
 	// Findings asks for its warnings and faults. Package health defines the answer.
 	Findings bool `json:"findings,omitempty"`
+	// Reach asks whether the node reaches the sender's address. Package health defines the answer.
+	Reach bool `json:"reach,omitempty"`
 	// Keys asks for its key bundle.
 	Keys bool `json:"keys,omitempty"`
 	// Trust asks whom it accepts since a key rotation.
@@ -191,6 +193,7 @@ const (
 	CallRestore
 	CallFindings
 	CallAlerts
+	CallReach
 	callCount
 )
 
@@ -204,6 +207,8 @@ func (r Request) call() Call {
 		return CallRefusals
 	case r.Findings:
 		return CallFindings
+	case r.Reach:
+		return CallReach
 	case r.Repair:
 		return CallRepair
 	case r.Warm != "":

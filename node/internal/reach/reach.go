@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -78,6 +80,19 @@ func (n Net) ProbeAll(ctx context.Context, addresses []string) []Result {
 	}
 	probing.Wait()
 	return results
+}
+
+// Names reports whether address, which is host:port, stands for the endpoint.
+func Names(ctx context.Context, address string, endpoint netip.AddrPort) bool {
+	if literal, err := netip.ParseAddrPort(address); err == nil {
+		return literal == endpoint
+	}
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return false
+	}
+	targets, _ := resolve(ctx, host, port) // an unknown name stands for nothing
+	return slices.ContainsFunc(targets, func(t *net.UDPAddr) bool { return t.String() == endpoint.String() })
 }
 
 // resolve returns the host's first IPv4 address and its first IPv6 address, in that order.
