@@ -52,6 +52,8 @@ type Identity struct {
 	// the directory that are set aside then and made anew from the rest.
 	Distrust string   `json:"distrust,omitempty"`
 	Damaged  []string `json:"damaged,omitempty"`
+	// Doubted says why the last process found itself rolled back. An older release ignores it.
+	Doubted string `json:"doubted,omitempty"`
 	// KeyEpoch wraps new keys; 0: the newest that there is.
 	KeyEpoch uint32 `json:"key_epoch,omitempty"`
 	// FirstKeyEpoch is the oldest that there was when this node joined; 0: the first.

@@ -15,6 +15,10 @@ import (
 // A directory that was brought back from yesterday is whole and says nothing of it. So each start draws an instance ID, the
 // directory keeps the starts that led to it, and the others remember the last process that they heard of and how far its log
 // was. A directory whose starts do not include that process, or whose log ends before it, is not the one that the node had.
+//
+// A machine that is rolled back with its memory keeps its process, and the leader soon refills its
+// log. So a process also numbers its sightings for each other node, and raises the number only after
+// an answer. That node cannot remember a higher number unless the process has gone back in time.
 
 // instanceID names one start of a node.
 type instanceID [16]byte
@@ -64,6 +68,8 @@ type sighting struct {
 	// Index is up to where it has had every committed entry for certain, Term the highest term that it has seen.
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
+	// Round is how many sightings of this process the receiver has answered. An older release sends 0.
+	Round uint64 `json:"round,omitempty"`
 }
 
 func (s sighting) sender() process { return s.Starts[len(s.Starts)-1] }
@@ -75,6 +81,8 @@ type memory struct {
 	process
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
+	// Round is the highest that the process has sent. It is not kept on disk.
+	Round uint64 `json:"round,omitempty"`
 	// Led says that the node that answers follows a leader, or leads.
 	Led bool `json:"led"`
 }
@@ -110,6 +118,8 @@ func (s sighting) doubt(m memory, end ring.End) string {
 		return fmt.Sprintf("it holds incarnation %d of this node, but the ring has seen incarnation %d", s.Incarnation, m.Incarnation)
 	case !s.descends(m):
 		return fmt.Sprintf("the ring has seen start number %d of this node, but this directory has no record of it", m.Boot)
+	case m.process == s.sender() && m.Round > s.Round:
+		return fmt.Sprintf("the machine went back with its memory: it is at report %d, but had sent report %d", s.Round, m.Round)
 	case m.Index > end.Index:
 		return fmt.Sprintf("its log ends at entry %d, but this node had reached entry %d", end.Index, m.Index)
 	case m.Term > end.Term:
@@ -126,8 +136,10 @@ func (s sighting) take(m memory) memory {
 	if !m.Known || m.Incarnation < s.Incarnation {
 		m = memory{Known: true, Incarnation: s.Incarnation}
 	}
-	m.process = s.sender()
-	m.Index, m.Term = max(m.Index, s.Index), max(m.Term, s.Term)
+	if m.process != s.sender() {
+		m.process, m.Round = s.sender(), 0
+	}
+	m.Index, m.Term, m.Round = max(m.Index, s.Index), max(m.Term, s.Term), max(m.Round, s.Round)
 	return m
 }
 

@@ -82,7 +82,7 @@ func newMember(cfg config.Config, env config.Env) *Member {
 	}
 	m.standing = standing{
 		m: m, vouched: map[place.NodeID]bool{}, known: map[place.NodeID]memory{},
-		dirty: map[place.NodeID]bool{}, callers: map[place.NodeID]string{},
+		dirty: map[place.NodeID]bool{}, callers: map[place.NodeID]string{}, rounds: map[place.NodeID]uint64{},
 	}
 	m.tenure.m = m
 	m.tenure.ctx, m.tenure.end = context.WithCancelCause(context.Background())

@@ -104,7 +104,7 @@ func (m *Member) newIncarnation() error {
 	}
 	return m.ChangeIdentity(func(id *Identity) {
 		id.Incarnation = max(id.Incarnation, highest) + 1
-		id.Enrolled, id.Distrust = false, ""
+		id.Enrolled, id.Distrust, id.Doubted = false, "", ""
 		id.Starts = id.Starts[len(id.Starts)-1:]
 	})
 }

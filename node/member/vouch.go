@@ -39,6 +39,8 @@ const (
 	tellEvery = 5 * time.Second
 	// rollbackPatience is how long a node whose directory is too old waits at its start for the others to elect a leader.
 	rollbackPatience = 30 * time.Second
+	// electionPatience lets the others notice that this node has gone, and elect a leader if they can.
+	electionPatience = 8 * time.Second
 	// fenceFirst and fenceSpread are how long a node bears to be taken for a second process before it ends itself: by chance,
 	// so that of two that started at the same time, each refused by some, one remains.
 	fenceFirst  = 2 * time.Second
@@ -63,6 +65,9 @@ type standing struct {
 	dirty   map[place.NodeID]bool // memories not yet on disk
 	known   map[place.NodeID]memory
 	callers map[place.NodeID]string // see noteCaller
+	rounds  map[place.NodeID]uint64 // see sighting.Round
+
+	othersLed bool // a node that answered follows a leader
 }
 
 // sighted answers what was known of a node, and remembers what it tells.
@@ -104,7 +109,7 @@ func (st *standing) met(from place.NodeID, s sighting) (memory, error) {
 	case !before.Known || after.process != before.process || after.Incarnation != before.Incarnation:
 		delete(st.dirty, from)
 		return before, st.m.local.PutSeen(from, after.record())
-	case after != before:
+	case after.record() != before.record():
 		st.dirty[from] = true
 	}
 	return before, nil
@@ -196,17 +201,13 @@ type answered struct {
 // tell asks nodes what they know of this one, all at once, and yields the answers as they come, until ctx ends. end returns
 // where the log is now, asked after each answer: what it acknowledged meanwhile must not be held against it.
 func (st *standing) tell(ctx context.Context, nodes []place.NodeID, s sighting, end func() ring.End, done func(vouched int) bool) error {
-	request, err := json.Marshal(Request{Sighting: &s, Address: st.m.cfg.Link.Advertise, Succeeded: st.m.tenure.successor()})
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan answered, len(nodes))
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	for _, node := range nodes {
-		wg.Go(func() { answers <- st.askOne(ctx, node, request) }) // ends with ctx at the latest
+		wg.Go(func() { answers <- st.askOne(ctx, node, s) }) // ends with ctx at the latest
 	}
 	vouched, led := 0, false
 	for range nodes {
@@ -225,8 +226,15 @@ func (st *standing) tell(ctx context.Context, nodes []place.NodeID, s sighting, 
 	return nil
 }
 
-func (st *standing) askOne(ctx context.Context, node place.NodeID, request []byte) answered {
-	a := answered{from: node}
+func (st *standing) askOne(ctx context.Context, node place.NodeID, s sighting) answered {
+	st.mu.Lock()
+	s.Round = st.rounds[node]
+	st.mu.Unlock()
+	request, err := json.Marshal(Request{Sighting: &s, Address: st.m.cfg.Link.Advertise, Succeeded: st.m.tenure.successor()})
+	a := answered{from: node, err: err}
+	if err != nil {
+		return a
+	}
 	response, err := st.m.link.Call(ctx, node, link.KindAdmin, request)
 	var remote *link.RemoteError
 	switch {
@@ -259,6 +267,9 @@ func (st *standing) weigh(s sighting, a answered, end func() ring.End) error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.highest = max(st.highest, a.Incarnation)
+	s.Round = st.rounds[a.from] // no sighting so far had a higher one
+	st.rounds[a.from]++
+	st.othersLed = st.othersLed || a.Led
 	if why := s.doubt(a.memory, end()); why != "" {
 		if st.doubt == "" {
 			st.m.env.Log.Error("the data directory is older than this node's last known state", "why", why, "told_by", st.m.topo.Label(a.from))
@@ -283,6 +294,9 @@ func (st *standing) vouch(end ring.End) error {
 	}
 	st.forget()
 	s := st.sighting(min(end.Index, st.m.cat.Applied()), end.Term)
+	if err := st.followDoubt(others, s, end); err != nil {
+		return err
+	}
 	var doubted bool
 	for until := st.m.env.Now().Add(rollbackPatience); ; {
 		if err := st.vouchOnce(others, s, end); err != nil {
@@ -305,6 +319,27 @@ func (st *standing) vouch(end ring.End) error {
 		}
 		time.Sleep(vouchAgain)
 	}
+}
+
+// followDoubt returns errStartOver if the last process ended in doubt, and the others have a leader
+// without this node. The leader may have refilled the log, so the others need not doubt it again.
+// Without a leader, as when most machines were rolled back, the log is judged as at any start.
+func (st *standing) followDoubt(others []place.NodeID, s sighting, end ring.End) error {
+	why := st.m.Identity().Doubted
+	if why == "" {
+		return nil
+	}
+	time.Sleep(electionPatience)
+	if err := st.vouchOnce(others, s, end); err != nil {
+		return err
+	}
+	st.mu.Lock()
+	led := st.othersLed
+	st.mu.Unlock()
+	if led {
+		return fmt.Errorf("%w: %w: %s", errStartOver, ErrRolledBack, why)
+	}
+	return st.m.ChangeIdentity(func(id *Identity) { id.Doubted = "" })
 }
 
 // vouchOnce is one round of vouch.
@@ -337,7 +372,7 @@ func (st *standing) rolledBack() error {
 func (st *standing) forget() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.doubt, st.led = "", false
+	st.doubt, st.led, st.othersLed = "", false, false
 	st.voters, st.told = nil, ring.End{}
 	clear(st.vouched)
 }
@@ -478,7 +513,8 @@ func (st *standing) stand(ctx context.Context, ask []place.NodeID) error {
 		return err
 	}
 	if err := st.rolledBack(); err != nil {
-		return err
+		why := st.inDoubt()
+		return errors.Join(err, st.m.ChangeIdentity(func(id *Identity) { id.Doubted = why }))
 	}
 	st.mayVote()
 	st.m.jobs.Report(ctx, "save the progress of other nodes", st.flushMet())
