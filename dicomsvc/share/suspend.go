@@ -63,8 +63,7 @@ func (s *Service) holderOf(ctx context.Context, m *catalog.Match) (catalog.Holde
 	if whole, _, err := s.cfg.Archive.Queries().Questioned(ctx, m.StudyInstanceUID); whole || err != nil {
 		return catalog.Holder{}, cmp.Or(err, identity.ErrQuestioned)
 	}
-	at, err := s.cfg.Catalog.Time(ctx)
-	d := m.Attributes
-	traits := catalog.TraitsIn(d)
-	return catalog.Holder{Patient: m.PatientKey, Traits: traits, At: at}, err
+	h, err := catalog.NewHolder(ctx, s.cfg.Catalog.Reader)
+	h.Patient, h.Traits = m.PatientKey, catalog.TraitsIn(m.Attributes)
+	return h, err
 }

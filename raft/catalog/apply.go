@@ -85,8 +85,8 @@ func (s *state) applyEntry(data []byte) ([]byte, error) {
 	if err != nil {
 		return appendResults(nil, []Result{refuse(CodeMalformed, "the log entry is not a batch")}), nil
 	}
-	if batch.Time.After(s.now) {
-		s.now = batch.Time
+	if err := s.advanceTime(batch.Time); err != nil {
+		return nil, err
 	}
 	s.by = batch.By
 	results := make([]Result, 0, len(batch.Commands))

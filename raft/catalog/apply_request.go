@@ -249,7 +249,10 @@ func (s *state) reportNode(c ReportNode) (Result, error) {
 	if !slices.Contains(nodes, c.Node) {
 		return refuse(CodeUnknown, "no such node"), nil
 	}
-	if err := firstError(s.noteKeys(&c), s.readDay(c, nodes)); err != nil {
+	if err := s.noteKeys(&c); err != nil || c.At.IsZero() {
+		return Result{}, err
+	}
+	if err := s.readDay(c, nodes); err != nil {
 		return Result{}, err
 	}
 	frozen, err := s.frozen()

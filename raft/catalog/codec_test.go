@@ -42,6 +42,7 @@ func everyCommand(t testing.TB) []Command {
 		PutKeyEpoch{Number: 2, Check: [32]byte{1}}, Rewrap{Keys: []PackKey{{Pack: begin.Pack, Encode: begin.Encode, Wrapped: wrappedKey(2)}}},
 		envelopeCommands()[0], envelopeCommands()[1], envelopeCommands()[2], envelopeCommands()[3], envelopeCommands()[4],
 		identityCommands(t)[0], identityCommands(t)[1], identityCommands(t)[2], identityCommands(t)[4], founderCommand(t),
+		setBack{at(1)},
 	}
 }
 

@@ -176,9 +176,9 @@ func (e *erasure) readMerges() error {
 			switch {
 			case c == nil:
 			case c.Undone():
-				e.unmerged = e.unmerged || c.UndoneAt.After(e.r.At) && !c.At.After(e.r.At)
+				e.unmerged = e.unmerged || e.mayFollow(c.UndoneAt, e.r.At) && !c.At.After(e.r.At)
 			case c.Patient != e.r.Patient:
-				e.merged, ids = e.merged || c.At.After(e.r.At), append(ids, c.Patient)
+				e.merged, ids = e.merged || e.mayFollow(c.At, e.r.At), append(ids, c.Patient)
 			}
 		}
 	}
@@ -236,7 +236,7 @@ func (e *erasure) finish() (done bool, err error) {
 			return false, err
 		}
 		// An ID alone may be a typing error, and the approvers knew of no later instance.
-		if m != misfitBoth || len(versions) > 1 || in.At.After(e.r.At) || e.merged {
+		if m != misfitBoth || len(versions) > 1 || e.mayFollow(in.At, e.r.At) || e.merged {
 			e.r.except(keptImages + "answer their question in quality control.")
 		} else {
 			own[in.StudyInstanceUID] = append(own[in.StudyInstanceUID], in.SOPInstanceUID)

@@ -15,6 +15,30 @@ type Holder struct {
 	Traits  Traits     `json:"traits"`
 	// At is the ring time of the grant.
 	At time.Time `json:"at"`
+	// SetBacks is how often ring time had been set back by then.
+	SetBacks int `json:"set_backs,omitempty"`
+}
+
+// NewHolder returns a Holder without a patient, for a grant that is made now.
+func NewHolder(ctx context.Context, r *Reader) (Holder, error) {
+	at, b, err := ringTimeOf(ctx, r)
+	return Holder{At: at, SetBacks: len(b.to)}, err
+}
+
+// knownUntil returns the date up to which acts certainly came before the grant.
+func (h Holder) knownUntil(v *view) (time.Time, error) {
+	b, err1 := getter(v.get).setBacks()
+	now, err2 := readTime(v.shared.snapshot)
+	at := h.At
+	for i, to := range b.to {
+		if i >= h.SetBacks && at.After(to) {
+			at = to.Add(-time.Nanosecond)
+		}
+	}
+	if at.Sub(now) > TimeAheadMax { // the grant was carried over from a ring whose time was ahead
+		at = time.Time{}
+	}
+	return at, firstError(err1, err2)
 }
 
 // Holder returns the present holder of a study. The error wraps ErrNotFound if there is no such study.
@@ -23,8 +47,9 @@ func (r *Reader) Holder(ctx context.Context, uid string) (Holder, error) {
 	if err != nil {
 		return Holder{}, err
 	}
-	at, err := r.Time(ctx)
-	return Holder{study.PatientKey, TraitsOf(study.PatientAttributes), at}, err
+	h, err := NewHolder(ctx, r)
+	h.Patient, h.Traits = study.PatientKey, TraitsOf(study.PatientAttributes)
+	return h, err
 }
 
 // samePerson reports whether a study belongs to the person who had an ID and a likeness. A new ID
@@ -54,7 +79,8 @@ func (r *Reader) StillHolds(ctx context.Context, uid string, h Holder) (holds bo
 			whole, err2 := v.rulings().of(appendStudyTarget(nil, moved[i].study))
 			from, err3 := v.studyRow(moved[i].study)
 			move := cmp.Or(moveOf(own), moveOf(whole))
-			if err = firstError(err1, err2, err3); err == nil && move != nil && from != nil && move.At.After(h.At) {
+			known, err4 := h.knownUntil(v)
+			if err = firstError(err1, err2, err3, err4); err == nil && move != nil && from != nil && move.At.After(known) {
 				holds, err = v.rulings().samePerson(from.patient, likenessOf(from.names, from.patientSet), study)
 			}
 		}
@@ -146,7 +172,7 @@ func (r *Reader) HolderAt(ctx context.Context, uid string, at time.Time) (h Hold
 		}
 		was, err := past.patientAt(v.rulings(), study, at)
 		if err == nil {
-			h = Holder{was.patient, TraitsOf(was.patientSet), at}
+			h = Holder{Patient: was.patient, Traits: TraitsOf(was.patientSet), At: at}
 		}
 		return err
 	})

@@ -106,7 +106,7 @@ func (d *drawer) checkCorrections() {
 	if study, _ := s.study(uid); study != nil {
 		want, _ := newHistory(made).patientAt(s.rulings(), study, then)
 		holder, err := d.c.HolderAt(ctxb, uid, then)
-		d.same("holder", holder, Holder{want.patient, TraitsOf(want.patientSet), then}, err)
+		d.same("holder", holder, Holder{Patient: want.patient, Traits: TraitsOf(want.patientSet), At: then}, err)
 	}
 }
 

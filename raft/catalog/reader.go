@@ -480,7 +480,7 @@ func (r *Reader) Settings(ctx context.Context, prefix string) (map[string][]byte
 	return settings, nil
 }
 
-// Time returns ring time: the latest that the clock of any node that decided something has shown.
+// Time returns ring time: the date of the last log entry.
 func (r *Reader) Time(ctx context.Context) (at time.Time, err error) {
 	err = r.read(ctx, func(v *view) error {
 		row, err := v.get(keyMeta(metaTime))

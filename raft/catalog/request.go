@@ -207,8 +207,16 @@ func (c PutRequest) check() error {
 func (c AnswerRequest) check() error { return checkText("AnswerRequest.Approver", c.Approver) }
 func (c Freeze) check() error        { return checkText("Freeze.Why", c.Why) }
 
+// A report without a time gives only the epochs. It neither begins nor ends a delay.
+func (c ReportNode) edition() int {
+	if c.At.IsZero() {
+		return EditionTime
+	}
+	return 2
+}
+
 func (c ReportNode) check() error {
-	if c.Node.IsZero() || c.At.IsZero() {
+	if c.Node.IsZero() || c.At.IsZero() && c.Epochs.Newest == 0 {
 		return invalid("ReportNode", "want a node and its time")
 	}
 	return nil

@@ -59,8 +59,7 @@ func SearchFrom(ctx context.Context, r *Reader, q *Query, from Resumption, visit
 	})
 }
 
-// RingTime returns the time of the last command that r sees. It never goes back, but it stands
-// still after a command from a clock that is ahead.
+// RingTime returns the time of the last command that r sees. Only RecoverTime makes it go back.
 func RingTime(ctx context.Context, r *Reader) (at time.Time, err error) {
 	err = r.read(ctx, func(v *view) error {
 		at, err = readTime(v.shared.snapshot)

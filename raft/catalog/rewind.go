@@ -21,6 +21,8 @@ type Rewind struct {
 	RequestsAbout func(PatientKey) [][16]byte
 
 	s, n *state // of Earlier and Newest; each commit replaces them
+	// isTied is set if a set-back gave later acts the date Then too.
+	isTied bool
 	// erased holds the hashes of the studies that were erased since, and erasedAt the ring times at
 	// which their versions were deleted.
 	erased   map[[32]byte]bool
@@ -68,12 +70,15 @@ func RewindTo(earlier, newest *Catalog, now time.Time, change func(*Rewind) erro
 	if w.Then, err = readTime(old); err != nil {
 		return err
 	}
-	if now.Before(w.Then) {
-		now = w.Then
-	}
-	w.open(old, last, now)
+	w.open(old, last, w.Then)
 	defer w.close()
-	w.s.set(keyMeta(metaTime), appendTime(nil, now))
+	if err := w.followSetBacks(); err != nil {
+		return err
+	}
+	if now.After(w.Then) {
+		w.s.now = now
+	}
+	w.s.set(keyMeta(metaTime), appendTime(nil, w.s.now))
 	if err := change(w); err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 			at, _ := w.erasedID(old.To)
 			toErased, err := w.isErasedStudy(old.ToUID)
 			if old.Kind == MergePatient && w.isErasedID(old.To) != w.isErasedID(old.Patient) ||
-				old.Kind == MoveStudy && last.UndoneAt.Before(at) || old.Kind == MoveSeries && toErased {
+				old.Kind == MoveStudy && !last.UndoneAt.After(at) || old.Kind == MoveSeries && toErased {
 				undone = append(undone, UndoCorrection{ID: old.ID, Why: last.UndoneWhy})
 			}
 			return err
@@ -246,7 +246,7 @@ func (w *Rewind) keepDeleted(ctx context.Context) error {
 			return nil
 		}
 		at, err := decodeDeleted(last)
-		if err != nil || old == nil && !w.erasedAt[at.UnixNano()] && !slices.ContainsFunc(w.erasures, func(r *RequestRecord) bool { return r.OfPerson && !at.After(r.Ended) }) {
+		if err != nil || old == nil && at.Sub(w.s.now) <= TimeAheadMax && !w.erasedAt[at.UnixNano()] && !slices.ContainsFunc(w.erasures, func(r *RequestRecord) bool { return r.OfPerson && !at.After(r.Ended) }) {
 			return err
 		}
 		live, err := w.s.version(VersionID(key[2:]))
@@ -297,7 +297,7 @@ func (w *Rewind) keepBlanks(ctx context.Context) error {
 			w.s.delete(append(keyMergedInto(old.To), old.ID[:]...))
 		}
 		w.s.keepCorrection(last)
-		if last.UndoneAt.After(w.Then) {
+		if w.mayBeSince(last.UndoneAt) {
 			return w.screenDeleted(last)
 		}
 		return nil

@@ -31,7 +31,7 @@ func (w *Rewind) refuse(why string, at time.Time) {
 func (w *Rewind) ownerErased(study string) (erased time.Time, _ error) {
 	named, patient, err := w.patientOf(study)
 	at, person := w.erasedID(patient)
-	if person && (at.After(w.Then) || at.Equal(w.Then) && len(w.ongoing) > 0) { // ring time can stand still
+	if person && (w.mayBeSince(at) || at.Equal(w.Then) && len(w.ongoing) > 0) { // dates can tie; see ringtime.go
 		return at, err
 	} else if w.RequestsAbout == nil || len(w.ongoing) == 0 || err != nil {
 		return erased, err

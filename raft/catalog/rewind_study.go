@@ -96,7 +96,7 @@ func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
 	}
 	old, err1 := w.s.study(r.Study)
 	last, err2 := w.n.study(r.Study)
-	isSettled := r.To.ID != "" && (old != nil && !r.UndoneAt.After(w.Then) || old == nil && r.Undone())
+	isSettled := r.To.ID != "" && (old != nil && !w.mayBeSince(r.UndoneAt) || old == nil && r.Undone())
 	if err := firstError(err1, err2); err != nil || last != nil && last.instances > 0 || isSettled {
 		return err
 	}

@@ -34,6 +34,8 @@ type state struct {
 	arrived  arrivals        // for the counters; nil before the first Add
 	rowsRead int64           // of base
 	err      error
+
+	isSetBack bool // ring time went back since base
 }
 
 // seriesName names a series: a UID that two studies use is two series.

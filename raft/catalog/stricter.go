@@ -141,7 +141,7 @@ func (s *state) releaseHolds(r *RequestRecord) error {
 			if err != nil {
 				return s.fault(err)
 			}
-			if !hold.At.After(r.At) {
+			if !s.mayFollow(hold.At, r.At) {
 				s.delete([]byte(key))
 			}
 		}

@@ -57,6 +57,9 @@ func (s *state) leaveTrail(batch *pebble.Batch, from, to uint64) error {
 	for written := batch.Reader(); ; {
 		_, key, _, ok, err := written.Next()
 		if !ok {
+			if s.isSetBack { // TrimTrail would stop at the later dates
+				err = firstError(err, batch.DeleteRange(keyTrail(0), keyTrail(to), nil))
+			}
 			return firstError(err, batch.Set(keyTrail(to), row, nil))
 		}
 		shared := 0

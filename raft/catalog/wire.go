@@ -362,6 +362,8 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeDiscard(d), nil
 	case numberSparePack:
 		return decodeSparePack(d)
+	case numberSetBack:
+		return decodeSetBack(d)
 	case numberRotateKeys:
 		return decodeRotateKeys(d)
 	case numberPutDrill:

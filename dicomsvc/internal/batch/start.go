@@ -227,7 +227,7 @@ func distinctUIDs(typed []string) (uids []string, _ error) {
 
 // newItems notes the patient of each study, and completes h.
 func (s *Service) newItems(ctx context.Context, p catalog.Principal, h *head, uids []string, chosen map[string]Patient) ([]*item, error) {
-	at, err := s.cfg.Catalog.Time(ctx)
+	now, err := catalog.NewHolder(ctx, s.cfg.Catalog.Reader)
 	if err != nil {
 		return nil, err
 	}
@@ -246,7 +246,7 @@ func (s *Service) newItems(ctx context.Context, p catalog.Principal, h *head, ui
 		case stated && study.PatientKey != (catalog.PatientKey{ID: was.ID, Issuer: was.Issuer}):
 			it.end(0, errOtherPatient)
 		default:
-			it.Holder = &catalog.Holder{Patient: study.PatientKey, Traits: catalog.TraitsOf(study.PatientAttributes), At: at}
+			it.Holder = &catalog.Holder{Patient: study.PatientKey, Traits: catalog.TraitsOf(study.PatientAttributes), At: now.At, SetBacks: now.SetBacks}
 			sizes[i] = study.Instances
 		}
 		list[i] = it

@@ -18,7 +18,11 @@ func (s Source) StillHolds(study string, granted *catalog.Holder, made time.Time
 		}
 		granted = &then
 	}
-	return s.Catalog.StillHolds(s.Context, study, *granted)
+	h := *granted
+	if !made.IsZero() && h.At.Sub(made) > clockSkewMax { // ring time stood still, so an act of the same date may be later
+		h.At = h.At.Add(-time.Nanosecond)
+	}
+	return s.Catalog.StillHolds(s.Context, study, h)
 }
 
 // Lost reports whether the owner of a record was removed.
