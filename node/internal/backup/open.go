@@ -66,8 +66,8 @@ func choose(ctx context.Context, places []*bucket.Bucket, folder string, at time
 			if len(g.steps) > 0 && (oldest.IsZero() || g.steps[0].at.Before(oldest)) {
 				oldest = g.steps[0].at
 			}
-			if later := slices.IndexFunc(g.steps, func(s step) bool { return s.at.After(at) }); later >= 0 && !at.IsZero() {
-				g.steps = g.steps[:later]
+			if !at.IsZero() {
+				g.steps = stepsUntil(g.steps, at)
 			}
 			if len(g.steps) > 0 {
 				found = append(found, g)
@@ -84,6 +84,19 @@ func choose(ctx context.Context, places []*bucket.Bucket, folder string, at time
 		return nil, fmt.Errorf("%w of that time; the oldest is of %s", ErrNone, Stamp(oldest))
 	}
 	return found, nil
+}
+
+// stepsUntil returns the steps that lead to the state at a time. If a wrong clock dated some steps,
+// the dates pass that time more than once. The pass that comes closest to it counts.
+func stepsUntil(steps []step, at time.Time) []step {
+	n := 0
+	for i, s := range steps {
+		passes := !s.at.After(at) && (i+1 == len(steps) || steps[i+1].at.After(at))
+		if passes && (n == 0 || !s.at.Before(steps[n-1].at)) {
+			n = i + 1
+		}
+	}
+	return steps[:n]
 }
 
 // Stamp returns a value for the flag --at that selects the step written at t.
@@ -107,10 +120,14 @@ func OpenOnly(ctx context.Context, env config.Env, identity string, at time.Time
 	}
 	best, err := g.open(ctx, env, identity)
 	// A node that was cut off has new steps of an old catalog. So the index decides between places.
-	for _, in := range places {
-		i := slices.IndexFunc(found, func(other *generation) bool { return other.in == in && other.ringEpoch == g.ringEpoch })
-		if i > 0 && err == nil {
-			if other, unread := found[i].open(ctx, env, identity); unread == nil && other.ahead(ctx, best) {
+	// It also decides if a wrong clock gave a generation's last step a date in the future.
+	judged, now := map[*bucket.Bucket]bool{}, env.Filled().Now()
+	for _, candidate := range found {
+		if err != nil || judged[candidate.in] || candidate.ringEpoch != g.ringEpoch {
+			continue
+		}
+		if judged[candidate.in] = !candidate.last().at.After(now); candidate != g {
+			if other, unread := candidate.open(ctx, env, identity); unread == nil && other.ahead(ctx, best) {
 				best = other
 			}
 		}
