@@ -47,6 +47,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	env = m.Env()
 	n := &Node{cfg: cfg, env: env, member: m, registry: auth.NewRegistry(registryConfig(cfg, env, m.Catalog()))}
 	n.providers = idp.NewRegistry(n.member.Catalog(), n.env)
 	n.people = people.New(peopleConfig(n))

@@ -542,6 +542,9 @@ var examples = map[string][]example{
 	"repair resume": {
 		{"Resume rebuilding.", "osteon repair resume"},
 	},
+	"clock confirm": {
+		{"Let retention go on after the whole ring was off for weeks.", "osteon clock confirm 2027-03-15"},
+	},
 	"upgrade check": {
 		{"See which nodes still run the old release.", "osteon upgrade check"},
 	},

@@ -61,6 +61,7 @@ var rooms = map[string]int{
 	"node/role":                    25,
 	"node/internal/program":        0,
 	"node/internal/serviceca":      0,
+	"node/internal/clock":          0,
 	"node/internal/button":         0,
 	"docs":                         1,
 	"node/internal/reach":          0,

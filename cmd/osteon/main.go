@@ -95,6 +95,7 @@ type cli struct {
 	Alert   alertCmd   `cmd:"" group:"Run the ring" brief:"Get mail about faults" help:"Manage the mail addresses and webhooks that the ring notifies of faults."`
 	Job     jobCmd     `cmd:"" group:"Run the ring" brief:"Show long-running jobs" help:"Show the progress of long-running jobs, such as repairs and drains, or compress old studies."`
 	Repair  repairCmd  `cmd:"" group:"Run the ring" brief:"Show or pause rebuilds" help:"Show, pause and resume the rebuilding of data that was on lost nodes."`
+	Clock   clockCmd   `cmd:"" group:"Run the ring" brief:"Confirm the time" help:"Confirm the time after a jump of most clocks, or after a long outage."`
 	Upgrade upgradeCmd `cmd:"" group:"Run the ring" brief:"Check, finalize an upgrade" help:"Check which release each node runs, and finalize an upgrade."`
 
 	Doctor     doctorCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up. List the faults of the other nodes too."`

@@ -106,8 +106,8 @@ func (v *View) Owns(task string, preferred place.NodeID) bool {
 	return len(order) > 0 && order[0] == v.cfg.Self
 }
 
-// Time returns the time by most nodes' clocks, or an error if too few nodes answer. Use it for
-// decisions that one wrong clock must not trigger.
+// Time returns the time by most nodes' clocks, or an error if too few nodes answer or the clocks
+// have jumped. Use it for decisions that cannot be undone.
 func (v *View) Time(ctx context.Context) (time.Time, error) {
 	if v.cfg.RingTime == nil {
 		return v.cfg.Now(), nil

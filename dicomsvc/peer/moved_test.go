@@ -181,11 +181,7 @@ func (a moveRing) send(title string, s movedStudy, isTaken bool) {
 	}
 }
 
-func (a moveRing) setClocks(ahead time.Duration) {
-	for _, n := range a.ring.Nodes() {
-		n.Clock.Set(ahead)
-	}
-}
+func (a moveRing) setClocks(ahead time.Duration) { a.ring.SetClocks(ahead) }
 
 func of(number int, listed person, files ...person) movedStudy {
 	return movedStudy{number: number, listed: listed, files: files, title: "OLD"}

@@ -205,11 +205,15 @@ func (p *Scrubber) unrecorded(ctx context.Context, names []erasure.ShardFile) (o
 // expire deletes what has been in quarantine for long and is still unknown to the ring.
 func (p *Scrubber) expire(ctx context.Context) error {
 	kept, err := p.store.Quarantined()
-	if err != nil {
+	if err != nil || len(kept) == 0 || p.cfg.Now().Sub(kept[0].At) < p.cfg.Policy.Keep {
 		return err
 	}
+	now, err := p.cfg.Ring.Time(ctx)
+	if err != nil {
+		return nil // the shards stay until the ring trusts its clocks
+	}
 	for _, k := range kept {
-		if p.cfg.Now().Sub(k.At) < p.cfg.Policy.Keep {
+		if now.Sub(k.At) < p.cfg.Policy.Keep {
 			break // the oldest come first
 		}
 		unknown, err := p.unknown(ctx, []erasure.ShardFile{{Name: shard.Name{Encode: k.Encode, Index: k.Index}}})

@@ -3,7 +3,6 @@ package seal
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,12 +16,11 @@ import (
 // collectEncodes removes this node's shards of dead encodes and says so. It also aborts what this node began
 // and is not at work on, for an encode is never resumed; and, at the ring's leader, encodes whose sealer went
 // away. It reports whether there are encodes that are neither sealed nor forgotten.
-func (s *Sealer) collectEncodes(ctx context.Context, begun encodeWatch) (open bool, err error) {
+func (s *Sealer) collectEncodes(ctx context.Context) (open bool, err error) {
 	encodes, err := s.cfg.Catalog.Encodes(ctx)
 	if err != nil || len(encodes) > 0 && (s.cfg.Ring.Restoring() || s.cfg.Ring.Following()) {
 		return true, err
 	}
-	begun.look(encodes, s.cfg.Now())
 	var errs []error
 	for _, e := range encodes {
 		switch e.State {
@@ -36,7 +34,7 @@ func (s *Sealer) collectEncodes(ctx context.Context, begun encodeWatch) (open bo
 				errs = append(errs, s.abortEncode(ctx, e, "its sealer gave it up"))
 				continue
 			}
-			errs = append(errs, s.abortStale(ctx, e, begun.age(e, s.cfg.Now())))
+			errs = append(errs, s.abortStale(ctx, e, s.cfg.Now().Sub(e.BegunAt)))
 		}
 	}
 	return len(encodes) > 0, errors.Join(errs...)
@@ -60,28 +58,6 @@ func (s *Sealer) forgetEncode(ctx context.Context, e catalog.EncodeRecord) error
 		return err
 	}
 	return s.cfg.Ring.Propose(ctx, catalog.ForgetEncode{Encode: e.Encode, Node: s.self})
-}
-
-// encodeWatch tells since when this node has known the encodes that are begun, by its own clock: ring time may be ahead of that, as in a sealWatch.
-type encodeWatch map[place.EncodeID]time.Time
-
-// look notes those that are new and forgets those that have ended.
-func (w encodeWatch) look(encodes []catalog.EncodeRecord, now time.Time) {
-	begun := map[place.EncodeID]bool{}
-	for _, e := range encodes {
-		if e.State != catalog.EncodeBegun {
-			continue
-		}
-		begun[e.Encode] = true
-		if _, known := w[e.Encode]; !known {
-			w[e.Encode] = now
-		}
-	}
-	maps.DeleteFunc(w, func(id place.EncodeID, _ time.Time) bool { return !begun[id] })
-}
-
-func (w encodeWatch) age(e catalog.EncodeRecord, now time.Time) time.Duration {
-	return max(now.Sub(e.BegunAt), now.Sub(w[e.Encode]))
 }
 
 func (s *Sealer) abortStale(ctx context.Context, e catalog.EncodeRecord, age time.Duration) error {

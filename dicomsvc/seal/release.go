@@ -20,7 +20,6 @@ func (s *Sealer) releaseLoop(ctx context.Context) {
 	defer tick.Stop()
 	var seen uint64
 	again := false // something is left to be done although nothing is applied
-	begun := encodeWatch{}
 	evictAt := s.cfg.Now().Add(evictEvery)
 	upkeep := s.cfg.Backlog.NewUpkeep()
 	for {
@@ -42,7 +41,7 @@ func (s *Sealer) releaseLoop(ctx context.Context) {
 		seen = applied
 		released := s.release(ctx)
 		s.cfg.Ring.Jobs().Report(ctx, "free journal space", released)
-		open, err := s.collectEncodes(ctx, begun) // these may become stale
+		open, err := s.collectEncodes(ctx) // these may become stale
 		s.cfg.Ring.Jobs().Report(ctx, "remove unused shards", err)
 		again = open || released != nil
 	}

@@ -146,14 +146,12 @@ func (q *schedule) settle(ctx context.Context, e sealEnd) {
 	q.retries[study] = q.retries[study].after(s.cfg.Now(), e.err)
 }
 
-// sealWatch is what a sealer has seen of the studies that are not sealed. Ring time may be ahead of this node's clock, for as
-// long as somebody's clock once was: a study is also due after it has been seen without a change for long enough.
+// sealWatch is what a sealer has seen of the studies that are not sealed.
 type sealWatch map[string]sealSeen
 
 type sealSeen struct {
-	last           time.Time // ring time of the version that was added last
-	first, changed time.Time // by this node's clock
-	cost, fresh    int64     // of what is unsealed, and how much of it is new since the look before
+	last        time.Time // ring time of the version that was added last
+	cost, fresh int64     // of what is unsealed, and how much of it is new since the look before
 }
 
 // fresh returns the cost of what came to the ring between the last two looks.
@@ -179,9 +177,9 @@ func (w sealWatch) pause(now time.Time, quiet time.Duration, yielding bool) time
 	return min(max(pause, sealTickMin, time.Duration(len(w))*sealLookShare), sealTick)
 }
 
-// rest returns for how long nothing has come to the study.
+// rest returns for how long nothing has come to the study. A date in the future delays no seal.
 func (s sealSeen) rest(now time.Time) time.Duration {
-	return max(now.Sub(s.last), now.Sub(s.changed))
+	return now.Sub(s.last).Abs()
 }
 
 // due returns the studies that rest for cfg.Quiet, are older than cfg.Old, or as large as cfg.Bytes, and forgets the ones that
@@ -191,17 +189,10 @@ func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg Policy, w
 	listed, asked := map[string]bool{}, map[string]bool{}
 	for _, d := range unsealed {
 		listed[d.Study] = true
-		seen, known := w[d.Study]
-		if !known {
-			seen.first = now
-		}
-		if !known || !seen.last.Equal(d.Last) {
-			seen.last, seen.changed = d.Last, now
-		}
-		seen.fresh, seen.cost = max(0, costOf(d)-seen.cost), costOf(d)
+		seen := sealSeen{last: d.Last, cost: costOf(d), fresh: max(0, costOf(d)-w[d.Study].cost)}
 		w[d.Study] = seen
 		rests := seen.rest(now)
-		age := max(now.Sub(d.First), now.Sub(seen.first))
+		age := now.Sub(d.First)
 		asked[d.Study] = (rests >= commitmentRest || age >= commitmentRestMax) && wanted(d.Study, now)
 		if asked[d.Study] || rests >= cfg.Quiet || age >= cfg.Old || d.UnsealedBytes >= cfg.Bytes {
 			due = append(due, d)

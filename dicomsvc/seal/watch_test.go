@@ -8,8 +8,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-// A study is due when it rests, is old or is large, by ring time or by what this node has seen: the clock of whoever
-// brought it may have been wrong by any time.
+// A study is due when it rests, is old or is large.
 func TestSealWatch(t *testing.T) {
 	start := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
@@ -35,14 +34,11 @@ func TestSealWatch(t *testing.T) {
 		}
 	}
 	for name, steps := range map[string][]step{
-		"rests":                     {{100, study(0, 100, 1), false}, {159, study(0, 100, 1), false}, {160, study(0, 100, 1), true}},
-		"rested before the start":   {{100, study(0, 40, 1), true}},
-		"old":                       {{599, study(0, 590, 1), false}, {600, study(0, 599, 1), true}},
-		"large":                     {{0, study(0, 0, 1000), true}},
-		"from the future":           {{0, study(ahead, ahead, 1), false}, {59, study(ahead, ahead, 1), false}, {60, study(ahead, ahead, 1), true}},
-		"from the future, goes on":  {{0, study(ahead, ahead, 1), false}, {50, study(ahead, ahead+1, 1), false}, {100, study(ahead, ahead+1, 1), false}, {110, study(ahead, ahead+1, 1), true}},
-		"from the future, old":      {{0, study(ahead, ahead, 1), false}, {590, study(ahead, ahead+590, 1), false}, {600, study(ahead, ahead+600, 1), true}},
-		"seen anew when it is back": {{0, study(ahead, ahead, 1), false}, {60, nil, false}, {61, study(ahead, ahead, 1), false}},
+		"rests":                   {{100, study(0, 100, 1), false}, {159, study(0, 100, 1), false}, {160, study(0, 100, 1), true}},
+		"rested before the start": {{100, study(0, 40, 1), true}},
+		"old":                     {{599, study(0, 590, 1), false}, {600, study(0, 599, 1), true}},
+		"large":                   {{0, study(0, 0, 1000), true}},
+		"from the future":         {{0, study(ahead, ahead, 1), true}},
 	} {
 		check(name, nobody, steps)
 	}
@@ -72,7 +68,7 @@ func TestPauseBetweenLooks(t *testing.T) {
 	} {
 		w := sealWatch{}
 		for i := range tc.studies {
-			w[strconv.Itoa(i)] = sealSeen{last: now.Add(-tc.rest), changed: now}
+			w[strconv.Itoa(i)] = sealSeen{last: now.Add(-tc.rest)}
 		}
 		if got := w.pause(now, quiet, tc.yielding); got != tc.want {
 			t.Errorf("%s: pause of %v, want %v", tc.name, got, tc.want)

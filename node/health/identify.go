@@ -36,7 +36,9 @@ var scopes = map[string]scope{
 	"poison":      {false, "Other objects are stored as usual."},
 	"certificate": {false, "The other nodes accept this node until its certificate expires."},
 	"codec":       {false, "These images are stored safely, and are sent in their original format."},
-	"clock":       {false, "Stored images are not affected. Sign-ins and recorded times can be."},
+	"clock":       {false, "Osteon goes by the time of most nodes, so images and dates are not affected."},
+	"clock jump":  {true, worksAsUsual},
+	"ring time":   {true, worksAsUsual},
 	"jobs":        {false, "The other background jobs go on."},
 
 	"dimse.tls.cert": {false, worksTLS},

@@ -25,6 +25,7 @@ func peersOf(self place.NodeID, nodes []place.Node) []place.Node {
 // examinePeers checks the path to each other node, and compares the clocks.
 func (rep *Reporter) examinePeers(ctx context.Context, all *findings) {
 	peers, note := peersOf(rep.id.Node, rep.topo.Placed()), all.note
+	examineTime(ctx, rep.member, note)
 	if len(peers) == 0 {
 		note("clock", HealthUnknown, "", "no other node to compare with")
 		return

@@ -31,6 +31,7 @@ func (rep *Reporter) quickChecks(ctx context.Context) []Finding {
 	rep.examineReplicas(found.note)
 	rep.examineFreeze(ctx, found.note)
 	rep.examineCertificates(found.note)
+	examineTime(ctx, rep.member, found.note)
 	rep.examineIntake(ctx, found.note)
 	if rep.member.RootKeyState().Fault != nil {
 		rep.examineKeyLock(found.note)

@@ -231,7 +231,7 @@ func TestTheNearestAppointmentGetsTheSpace(t *testing.T) {
 
 		h.order("CA", "NEXT", "a", time.Hour)
 		h.awaitStatus("a1", prefetch.Status{Ready: 1, Skipped: 1})
-		h.ring.Node("a1").Clock.Set(30 * time.Hour)
+		h.ring.SetClocks(30 * time.Hour)
 		h.awaitStatus("a1", prefetch.Status{})
 	})
 }

@@ -282,8 +282,11 @@ func (k *Keeper) tellKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if k.m.Clocks().IsBehind() {
-		return nil
+	now := k.env.Now()
+	if !k.m.Clocks().State().IsSettled { // the report must neither begin nor end a delay
+		if wanted, err := k.cat.ClockWanted(ctx, k.self.Node, now); wanted || err != nil {
+			now = time.Time{}
+		}
 	}
 	last, err := k.cat.KeyEpoch(ctx)
 	if err != nil {
@@ -294,7 +297,7 @@ func (k *Keeper) tellKeys(ctx context.Context) error {
 	if told.Epochs == e {
 		return nil
 	}
-	return k.m.Do(ctx, k.m.System(), catalog.ReportNode{Node: k.self.Node, At: k.env.Now(), Epochs: e})
+	return k.m.Do(ctx, k.m.System(), catalog.ReportNode{Node: k.self.Node, At: now, Epochs: e})
 }
 
 // all reports whether more than half of the members, and all that are up, have told of their keys what ok wants.

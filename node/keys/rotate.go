@@ -244,7 +244,7 @@ func (k *Keeper) guardsGenerations(ctx context.Context, r setting.Rotation) (boo
 	if oldest >= r.KeyEpoch {
 		return false, nil
 	}
-	guarded, err1 := generations.Guarded(ctx, k.cat, k.env.Now().Sub(r.Ended))
+	guarded, err1 := generations.Guarded(ctx, k.cat, k.m.Clocks().Trusted().Sub(r.Ended))
 	uncovered, err2 := k.cat.Uncovered(ctx)
 	requests, err3 := k.cat.Requests(ctx)
 	erasing := !uncovered.IsZero() || slices.ContainsFunc(requests, func(q *catalog.RequestRecord) bool { return q.Epoch > oldest })

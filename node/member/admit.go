@@ -159,8 +159,8 @@ func (a *admission) useToken(ctx context.Context, req joinRequest) error {
 	if err == nil && recorded.Site != "" && recorded.Site != req.Site {
 		return Refuse(CodeRefused, "the token is for site %s, not %s; name that site, or make a token for the other", recorded.Site, req.Site)
 	}
-	if err == nil && a.hasExpired(ctx, recorded) {
-		return Refuse(CodeRefused, "%s", tokenReason(catalog.ErrExpired))
+	if a.m.clocks.RingAhead(ctx) > 0 {
+		return Refuse(CodeRefused, "the ring's time is ahead of its clocks, so it cannot judge the token; run osteon doctor on a node of the ring")
 	}
 	results, index, err := a.m.cat.Do(ctx, a.m.System(), catalog.UseToken{Hash: token.Hash(), Node: req.Node})
 	if err != nil {
@@ -173,16 +173,6 @@ func (a *admission) useToken(ctx context.Context, req joinRequest) error {
 		return Refuse(CodeUnavailable, "the catalog did not answer in time; try again")
 	}
 	return nil
-}
-
-// clockAhead is how far ring time may be ahead of this node's clock before that is taken for the mark that a wrong clock left.
-const clockAhead = time.Hour
-
-// hasExpired reports whether a token has ended by this node's clock. The state machine does not see that while ring time stands still, since some clock was ahead.
-func (a *admission) hasExpired(ctx context.Context, t catalog.Token) bool {
-	at, err := a.m.cat.Time(ctx)
-	now := a.m.env.Now()
-	return err == nil && at.Sub(now) > clockAhead && now.After(t.Created.Add(t.Expires.Sub(at)))
 }
 
 func tokenReason(err error) string {
@@ -207,13 +197,6 @@ func (m *Member) CreateToken(ctx context.Context, by catalog.Principal, site pla
 		return config.Token{}, err
 	}
 	now := m.env.Now()
-	end, err := m.cat.Time(ctx) // by which the state machine judges it
-	if err != nil {
-		return config.Token{}, err
-	}
-	if end = end.Add(valid); end.Before(now.Add(valid)) {
-		end = now.Add(valid)
-	}
 	t := config.Token{Ring: m.id.Ring, Secret: secret, CA: link.Fingerprint(ca), Site: site, Expires: now.Add(valid).UTC().Truncate(time.Second)}
 	t.Addresses = append(t.Addresses, m.cfg.Link.Advertise)
 	for _, n := range m.topo.Nodes() {
@@ -221,7 +204,7 @@ func (m *Member) CreateToken(ctx context.Context, by catalog.Principal, site pla
 			t.Addresses = append(t.Addresses, n.Address)
 		}
 	}
-	if err := m.Do(ctx, by, catalog.PutToken{Hash: t.Hash(), Expires: end, Site: site, Created: now}); err != nil {
+	if err := m.Do(ctx, by, catalog.PutToken{Hash: t.Hash(), Expires: now.Add(valid), Site: site, Created: now}); err != nil {
 		return config.Token{}, fmt.Errorf("record the token: %w", err)
 	}
 	if err := m.trust.checkToken(ca.Raw); err != nil { // only now is the local catalog current

@@ -30,7 +30,7 @@ func (m *Member) ca(ctx context.Context) (*link.CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the ring's CA: %w", err)
 	}
-	return link.OpenCA(cert, private, m.env.Rand, m.env.Now)
+	return link.OpenCA(cert, private, m.env.Rand, m.clocks.signingTime)
 }
 
 // A sealed CA key is: length of the wrapped key u8, wrapped key, AES-256-GCM of the DER under that key

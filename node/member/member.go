@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/internal/clock"
 	"osteon/node/rootkey"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -74,8 +75,10 @@ type settings struct {
 
 // newMember returns a member with nothing opened yet.
 func newMember(cfg config.Config, env config.Env) *Member {
+	clocks := Clocks{machine: env.Now, clock: clock.New(env.Now), saving: make(chan struct{}, 1)}
+	env.Now = clocks.clock.Now
 	m := &Member{
-		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog}, env: env,
+		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog}, env: env, clocks: clocks,
 		jobs:            cluster.NewJobs(cfg.Dir+cfg.Link.Advertise, env.Now, env.Log),
 		root:            rootkey.New(cfg.RootKey, env),
 		livenessChanged: make(chan struct{}, 1), refused: make(chan error, 1),
@@ -95,7 +98,7 @@ func newMember(cfg config.Config, env config.Env) *Member {
 // Self returns who this node is.
 func (m *Member) Self() Self { return m.self }
 
-// Env returns the seams that the node was opened with.
+// Env returns the seams that the node was opened with. Its Now gives the time of most nodes.
 func (m *Member) Env() config.Env { return m.env }
 
 // Jobs returns the registry of the node's background jobs.

@@ -95,10 +95,12 @@ func (m *Member) open(join func(context.Context, []byte) ([]byte, error), last f
 	if err = m.openLocal(); err != nil {
 		return err
 	}
+	m.clocks.resume()
 	m.topo = newTopology(m.cat, m.id, env)
 	if err = m.openLink(join); err != nil {
 		return err
 	}
+	m.clocks.compareAtStart(context.Background())
 	if err = last(); err != nil {
 		return err
 	}
@@ -125,7 +127,7 @@ func (m *Member) move() error {
 
 func (m *Member) catalogConfig() catalog.Config {
 	return catalog.Config{
-		FS: m.vault.FS(), Dir: m.Path("catalog"), MAC: m.vault.MAC, Log: m.env.Log, Now: m.env.Now, Edition: m.edition, CacheBytes: m.cfg.Catalog.CacheBytes,
+		FS: m.vault.FS(), Dir: m.Path("catalog"), MAC: m.vault.MAC, Log: m.env.Log, Now: m.clocks.logTime, Edition: m.edition, CacheBytes: m.cfg.Catalog.CacheBytes,
 		Damaged: func(err error) { m.fence.foundBroken("catalog", err) },
 		Failed:  m.fence.diskFailed,
 	}
@@ -189,7 +191,7 @@ func (m *Member) openLink(join func(context.Context, []byte) ([]byte, error)) er
 	if err != nil {
 		return fmt.Errorf("node certificate: %w: %s", err, restoreKey)
 	}
-	if shown.Expiry().Sub(m.env.Now()) <= renewBefore { // nobody would talk to a node that was away for longer than that
+	if shown.Expiry().Sub(m.clocks.signingTime()) <= renewBefore { // nobody would talk to a node that was away for longer than that
 		if renewed, err := m.renewer.certify(context.Background(), private); err == nil {
 			shown = renewed
 		} else {
@@ -204,7 +206,7 @@ func (m *Member) openLink(join func(context.Context, []byte) ([]byte, error)) er
 		Conn: conn, Identity: shown, Boot: m.id.Boot, RingEpoch: m.id.Epoch, Rand: m.env.Rand,
 		ResetKey: m.vault.MAC("osteon link reset key", m.id.Node[:]),
 		Resolve:  m.topo.resolve, Allowed: m.topo.allowed,
-		Now: m.env.Now, Log: m.env.Log,
+		Now: m.clocks.linkTime(shown.CA.NotBefore), Log: m.env.Log,
 	}
 	m.tenure.load(&m.id)
 	lcfg.Era, lcfg.Met = m.tenure.own, m.tenure.met

@@ -94,7 +94,7 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 	case err == nil && req.Trust:
 		return json.Marshal(m.Identity().Trust)
 	case err == nil && req.Facts:
-		return json.Marshal(Facts{Now: m.env.Now(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+		return json.Marshal(Facts{Now: m.clocks.machine(), Trusted: m.clocks.shared(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
 	case err == nil && req.Jobs:
 		return json.Marshal(m.jobReport())
 	case err == nil && req.call() != callNone:
@@ -125,6 +125,8 @@ type Facts struct {
 	Edition int       `json:"edition"` // catalog.Edition of its program
 	// Destroyed is the KEK epoch before which no member has keys, apart from the one that asks; 0 when that is not known.
 	Destroyed uint32 `json:"destroyed,omitempty"`
+	// Trusted is the time that the member trusts, or zero. Now is the time of its machine.
+	Trusted time.Time `json:"trusted,omitzero"`
 }
 
 // AskFacts asks another member about itself.

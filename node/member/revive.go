@@ -14,6 +14,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/ring"
@@ -51,6 +52,11 @@ func Revive(ctx context.Context, cfg config.Config, env config.Env, r Revival) (
 	}
 	r.Restoration.First = cmp.Or(r.Restoration.First, id.Epoch)
 	m := newMember(cfg, env)
+	if !statefile.Exists(env.FS, m.Path(clockFile)) { // the clock of a new machine may be wrong
+		if err := (savedTime{Trusted: r.Restoration.Newest}).write(m); err != nil {
+			return Self{}, err
+		}
+	}
 	err = m.open(nil, func() error {
 		err := ring.Seed(m.ringConfig(), m.cat, func() error {
 			state := env.FS.PathJoin(r.Scratch, "state")

@@ -74,6 +74,7 @@ func (m *Member) HandOver(ctx context.Context) {
 func (m *Member) catchUpLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if m.catchUpWithKeys(ctx) {
+			m.clocks.compareAtStart(ctx)
 			m.enrolled()
 			m.lookLag() // or answers say until the next look that they may be old
 			m.caughtUp.Store(true)

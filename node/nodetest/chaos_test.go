@@ -370,23 +370,29 @@ func isPlanted(err error) bool { return strings.Contains(err.Error(), "planted")
 
 var errFsync = errors.Join(errors.New("planted"), syscall.EIO)
 
-// clock makes a clock wrong, jump, or stand still.
+// clock makes one clock or all clocks jump, or stand still.
 func (c *chaos) clock(ctx context.Context) {
-	n := c.any()
+	nodes := []*Node{c.any()}
+	if c.draw(4) == 0 {
+		nodes = c.ring.Nodes()
+	}
+	jumps := []time.Duration{-10 * year, -10 * time.Minute, 10 * time.Minute, 2 * time.Hour, 11 * year}
 	for range 3 {
-		switch c.draw(3) {
-		case 0:
-			n.Clock.Set(-10 * time.Minute)
-		case 1:
-			n.Clock.Set(10 * time.Minute)
-		case 2:
-			n.Clock.Freeze()
+		i := c.draw(len(jumps) + 1)
+		for _, n := range nodes {
+			if i == len(jumps) {
+				n.Clock.Freeze()
+			} else {
+				n.Clock.Set(jumps[i])
+			}
 		}
 		if !pause(ctx, c.around(8*time.Second)) {
 			break
 		}
 	}
-	n.Clock.Set(0)
+	for _, n := range nodes {
+		n.Clock.Set(0)
+	}
 }
 
 const (

@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"context"
 	"sync"
 	"time"
 	"unsafe"
@@ -42,6 +43,20 @@ func (c *Clock) Freeze() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.frozen = time.Now().Add(c.offset)
+}
+
+// SetClocks moves all clocks to an offset and confirms them as an admin does, so that the nodes
+// believe that the time has passed.
+func (r *Ring) SetClocks(offset time.Duration) {
+	for _, n := range r.Nodes() {
+		n.Clock.Set(offset)
+	}
+	for _, n := range r.Nodes() {
+		if running := n.Node(); running != nil {
+			_, err := running.Member().Clocks().Confirm(context.Background(), n.Clock.Now().Round(0))
+			r.must(err)
+		}
+	}
 }
 
 // origin is a time of the real clock, with a monotonic reading. Libraries measure from such a time, so those of all

@@ -225,7 +225,7 @@ func TestErasureWaitsForMostClocks(t *testing.T) {
 		if err := s.node("c1").Node().Archive().Freeze(t.Context(), personPrincipal, "ransomware"); err != nil {
 			t.Fatal(err)
 		}
-		s.node("b1").Clock.Set(delay)
+		s.ring.SetClocks(delay)
 		state(catalog.RequestApproved, "while it is frozen")
 		if err := s.request("c1", catalog.Request{ID: [16]byte{2}, Kind: catalog.Unfreeze, Why: "all clear"}); err != nil {
 			t.Fatal(err)
@@ -233,8 +233,10 @@ func TestErasureWaitsForMostClocks(t *testing.T) {
 		state(catalog.RequestApproved, "after the freeze")
 		s.wantReadable("c1", o)
 		s.node("b1").Clock.Set(2 * delay)
-		s.node("c1").Clock.Set(delay)
-		state(catalog.RequestDone, "after most clocks have gone on")
+		s.node("c1").Clock.Set(2 * delay)
+		state(catalog.RequestApproved, "after most clocks have jumped")
+		s.ring.SetClocks(2 * delay)
+		state(catalog.RequestDone, "after an admin has confirmed the time")
 		if got := s.readable("c1", o); got != "not found" {
 			t.Errorf("what was erased: %s", got)
 		}

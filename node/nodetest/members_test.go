@@ -91,8 +91,8 @@ func TestF60CertificatesEndUnderTraffic(t *testing.T) {
 		(&stored{t: t, ring: ring}).awaitVotes(3)
 		built := time.Since(signed)
 		const life, left = 90 * 24 * time.Hour, 6 * time.Minute // each is renewed within 5
+		ring.SetClocks(life - left - built)
 		for _, n := range ring.Nodes() {
-			n.Clock.Set(life - left - built)
 			ring.Net.Isolate(n.Name)
 		}
 		time.Sleep(20 * time.Second) // until all connections are lost

@@ -260,7 +260,7 @@ func TestProofAndRestoreFromTheOffRingCopy(t *testing.T) {
 				t.Errorf("with a new generation: %+v", trial)
 			}
 		}
-		a.Clock.Set(9 * 24 * time.Hour)
+		s.ring.SetClocks(9 * 24 * time.Hour)
 		s.awaitConcern("restore proof", health.HealthWarn, "no trial restore has succeeded")
 
 		a.Kill()
@@ -298,7 +298,7 @@ func TestOneAdminCannotDestroyTheGenerations(t *testing.T) {
 		if name, _ := setting.RingName.Get(a.Node().Catalog()); name != "test" {
 			t.Errorf("the ring is called %q", name)
 		}
-		a.Clock.Set(8 * 24 * time.Hour)
+		s.ring.SetClocks(8 * 24 * time.Hour)
 		s.ring.Await("the old keys are destroyed", func() bool { return a.Node().Member().Vault().Epochs().Oldest == 2 })
 	})
 }

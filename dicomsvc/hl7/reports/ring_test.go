@@ -216,6 +216,7 @@ func TestReportWaitsForItsImages(t *testing.T) {
 		h.machine.Clock.Set(reports.WaitMax + time.Hour)
 		h.machine.Start()
 		h.ring.AwaitReady()
+		h.ring.SetClocks(reports.WaitMax + time.Hour)
 		h.awaitVersions("2.25.2", "final")
 		h.awaitClean()
 		time.Sleep(3 * time.Minute) // sealing drops most attributes of an instance from the catalog

@@ -253,6 +253,9 @@ func (s *Service) try(ctx context.Context, record rec.Row, h head) error {
 		return s.remove(ctx, h)
 	}
 	if s.cfg.Now().Sub(h.Received) > WaitMax {
+		if now, err := s.cfg.Ring.Time(ctx); err != nil || now.Sub(h.Received) <= WaitMax {
+			return nil // the report waits until the ring trusts its clocks
+		}
 		s.cfg.Log.Warn("a report was dropped because no images came for it", "message", h.Message, "received", h.Received)
 		return s.remove(ctx, h)
 	}

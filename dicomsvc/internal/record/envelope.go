@@ -87,6 +87,12 @@ func (s *Store) open(ctx context.Context, d *Declared, w catalog.WorkRecord) (v 
 		source := s.Source(ctx)
 		source.Changed = w.At
 		e, err = d.Envelope(source, v)
+		if s.cfg.Now != nil && e.Since.Sub(s.cfg.Now()) > clockSkewMax {
+			// A date in the future must not hide the record from erasures.
+			if e.Since = w.At; w.At.After(s.cfg.Now()) {
+				e.Since = time.Time{}
+			}
+		}
 	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w", d.Name, err)

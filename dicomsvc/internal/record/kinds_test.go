@@ -62,6 +62,17 @@ func TestEveryKindGoesThroughErasure(t *testing.T) {
 	})
 }
 
+func TestAnErasureFindsRecordsFromTheFuture(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.finalize()
+		w.do(setting.Edition.Put(catalog.EditionTime))
+		w.ring.SetClocks(-50 * time.Minute)
+		time.Sleep(15 * time.Second) // the ring sets its time back
+		w.erase(true)
+		w.wantErased()
+	})
+}
+
 func TestErasingAStudyKeepsAppointments(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.finalize()
@@ -163,7 +174,7 @@ func TestEveryKindFollowsItsOwnerAndExpires(t *testing.T) {
 			}
 		}
 
-		w.node.Clock.Set(400 * 24 * time.Hour)
+		w.ring.SetClocks(400 * 24 * time.Hour)
 		w.must(w.store.Expire(w.Context(), w.node.Clock.Now()))
 		for _, kind := range record.Kinds() {
 			gone := w.sample(erika, kind).Number == 0 && before[kind][0] != 0
@@ -279,7 +290,7 @@ func TestAStepThatSurvivedAnErasureDoesNotExpireUnnoticed(t *testing.T) {
 		w.erase(true)
 		w.must(w.node.Node().Keys().BeginEpoch(w.Context(), admin))
 		later := time.Now().Add(2 * catalog.PerformedKept)
-		w.node.Clock.Set(2 * catalog.PerformedKept)
+		w.ring.SetClocks(2 * catalog.PerformedKept)
 		w.must(w.store.Expire(w.Context(), later))
 		w.finalize()
 		if since, err := w.cat.Uncovered(w.Context()); err != nil || since.IsZero() {

@@ -42,6 +42,7 @@ type site struct {
 	*Keeper
 	t          *testing.T
 	now        time.Time
+	jump       time.Duration // how far now is ahead of the trusted time
 	key, audit string
 }
 
@@ -60,7 +61,7 @@ func newSite(t *testing.T) *site {
 			return err
 		},
 		Copy: Folder(fs, "/copy"), Tends: func(context.Context) (bool, error) { return true, nil },
-		Now: func() time.Time { return s.now }, Log: slog.New(slog.DiscardHandler),
+		Now: func() time.Time { return s.now }, Trusted: func() time.Time { return s.now.Add(-s.jump) }, Log: slog.New(slog.DiscardHandler),
 	})
 	t.Cleanup(func() { s.cfg.Catalog.Close() })
 	s.do(setting.Edition.Put(catalog.EditionBackup))
@@ -93,7 +94,7 @@ func describe(ctx context.Context, c *catalog.Catalog, audit string) string {
 func (s *site) live() string { return describe(s.t.Context(), s.cfg.Catalog, s.audit) }
 
 func restored(ctx context.Context, in *bucket.Bucket, key string, at time.Time) (string, error) {
-	b, err := Open(ctx, config.Env{FS: vfs.NewMem(), Rand: crand.Reader}, key, at, in)
+	b, err := Open(ctx, config.Env{FS: vfs.NewMem(), Rand: crand.Reader, Now: dayOfRestore}, key, at, in)
 	if err != nil {
 		return "", err
 	}

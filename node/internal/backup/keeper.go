@@ -48,8 +48,9 @@ type Config struct {
 	LockFor time.Duration
 	Shards  Rewritten
 
-	Now func() time.Time
-	Log *slog.Logger
+	// Now dates the steps. Trusted is a time that has certainly come, and decides what is removed.
+	Now, Trusted func() time.Time
+	Log          *slog.Logger
 }
 
 // A Keeper writes the backups of one node. It is safe for concurrent use.

@@ -37,7 +37,8 @@ func (c *chain) tidy(ctx context.Context) error {
 				c.keyEpoch = g.keyEpoch
 			}
 		}
-		if len(g.steps) > 0 && (newest == nil || c.now == nil || newest.name != c.now.name) {
+		isMisdated := g.last().at.Sub(c.cfg.Now()) > generationMin && (c.now == nil || g.name != c.now.name)
+		if len(g.steps) > 0 && (newest == nil || !isMisdated && (c.now == nil || newest.name != c.now.name)) {
 			newest = g
 		}
 	}
@@ -51,7 +52,7 @@ func (c *chain) tidy(ctx context.Context) error {
 			ended = all[i+1].began
 		}
 		if !c.cfg.Catalog.Restoring() && g.ringEpoch <= c.cfg.RingEpoch {
-			err = errors.Join(err, c.prune(ctx, g, newest, c.cfg.Now().Sub(ended)))
+			err = errors.Join(err, c.prune(ctx, g, newest, c.cfg.Trusted().Sub(ended)))
 		}
 	}
 	if newest != nil {
@@ -168,7 +169,7 @@ func (c *chain) prune(ctx context.Context, g, newest *generation, age time.Durat
 		err := c.putKeys(ctx, g)
 		for i := len(g.keys) - 1; i > 0 && err == nil; i-- {
 			var guarded bool
-			if guarded, err = Guarded(ctx, c.cfg.Catalog, c.cfg.Now().Sub(g.keyed(i))); !guarded && err == nil {
+			if guarded, err = Guarded(ctx, c.cfg.Catalog, c.cfg.Trusted().Sub(g.keyed(i))); !guarded && err == nil {
 				return c.remove(ctx, g.keys[:i]...)
 			}
 		}

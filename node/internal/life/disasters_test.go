@@ -21,6 +21,7 @@ var disasters = map[uint64]act{
 
 // muster returns the nodes once all of them run, in any order.
 func (w *world) muster() []*nodetest.Node {
+	w.correctClocks()
 	if w.away != nil {
 		w.killOrStart()
 	}

@@ -82,6 +82,7 @@ func play(t *testing.T, seed uint64, steps []step) *outcome {
 // step plays one act, unless it does not fit, and looks at what came of it.
 func (w *world) step(next step) (played bool) {
 	time.Sleep(10 * time.Millisecond)
+	w.upsetClocks(rand.New(rand.NewPCG(next.dice, 1)))
 	w.dice = rand.New(rand.NewPCG(next.dice, 0))
 	var s *study
 	if failed := attempt(func() { s = next.play(w) }); failed == notNow {

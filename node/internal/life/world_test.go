@@ -36,6 +36,7 @@ type world struct {
 	desk    *nodetest.Node // at which everybody works
 	away    *nodetest.Node // which is dead
 	stolen  *nodetest.Node
+	jumped  *nodetest.Node // whose clock is wrong
 	ports   sync.Map
 	web     *http.Transport
 	admin   string // the token

@@ -56,7 +56,7 @@ func (s *Service) provable(ctx context.Context) error {
 // keysRest reports whether the old keys are only kept after a rotation, and no erasure waits for their end.
 func (s *Service) keysRest(ctx context.Context, oldest uint32) bool {
 	r, err1 := setting.RotationOf(s.cat)
-	guarded, err2 := backup.Guarded(ctx, s.cat, s.env.Now().Sub(r.Ended))
+	guarded, err2 := backup.Guarded(ctx, s.cat, s.m.Clocks().Trusted().Sub(r.Ended))
 	requests, err3 := s.cat.Requests(ctx)
 	return guarded && !r.Running() && errors.Join(err1, err2, err3) == nil &&
 		!slices.ContainsFunc(requests, func(q *catalog.RequestRecord) bool { return q.Epoch > oldest })
