@@ -485,7 +485,7 @@ func (st *standing) standingLoop(ctx context.Context) error {
 		}
 		others := st.m.Others()
 		ask := st.unasked(others)
-		if st.m.env.Now().Sub(told) >= tellEvery {
+		if st.m.env.Now().Sub(told).Abs() >= tellEvery {
 			ask, told = others, st.m.env.Now()
 		}
 		if err := st.stand(ctx, ask); err != nil {
