@@ -48,6 +48,7 @@ func (rep *Reporter) examinePeers(ctx context.Context, all *findings) {
 		}
 		h, found, remedy := judgePath(c, ports[i], bulk)
 		if ports[i].Tested && !ports[i].UDP && !ports[i].TCP { // it answers, so it is running
+			found = "its link port answers neither UDP nor TCP; the link works only over a connection that is already open"
 			remedy = fmt.Sprintf("That node connects from %s. If its address has changed, correct its "+
 				"link.advertise and restart it. Otherwise allow UDP and TCP to its link port.",
 				connectionsTo(rep.member.Link(), peers[i].ID).Address)
