@@ -14,6 +14,7 @@ import (
 
 	"osteon/node"
 	"osteon/node/keys"
+	"osteon/raft/catalog"
 )
 
 // An oldBackup is a backup that the old build wrote.
@@ -110,8 +111,12 @@ func oldDisks(old *upgradeSide) upgradeChecks {
 	}}
 }
 
-// oldRecoveryKey checks that the continuous backup begins by itself, and holds all that the old build stored.
+// oldRecoveryKey checks that the continuous backup begins or goes on by itself, and holds all that
+// the old build stored.
 func oldRecoveryKey(old *upgradeSide) upgradeChecks {
 	old.command("key", "escrow", "--save-recovery-key", filepath.Join(old.whole.TempDir(), "key"))
+	if old.edition >= catalog.EditionBackup {
+		old.command("drill", "restore")
+	}
 	return upgradeChecks{upgraded: func(now *upgradeSide) { now.command("drill", "restore") }}
 }

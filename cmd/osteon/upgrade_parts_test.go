@@ -41,6 +41,8 @@ var upgradeParts = []upgradePart{
 	{"corrections and holds", 4, oldDecisions},
 	{"rescue", 4, oldDisks},
 	{"continuous backup", 5, oldRecoveryKey},
+	{"dense packs", 6, oldDensePacks},
+	{"restore in place", 6, oldBackupFolder},
 	{"bench", 4, oldBench},
 }
 

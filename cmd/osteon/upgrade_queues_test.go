@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/webhook"
 	"osteon/node/admin"
+	"osteon/raft/catalog"
 )
 
 // Each part here fills a queue while its destination is down. After the upgrade, the destination
@@ -180,9 +181,19 @@ func oldRoute(old *upgradeSide) upgradeChecks {
 		},
 		restored: func(now *upgradeSide) {
 			now.command("route", "set", "to-ai", "--on")
+			now.releaseHeld(queued, "--to", "AI")
 			in := now.storeImage(6603)
 			now.awaitMessages(ai, string(in.data))
 		},
+	}
+}
+
+// releaseHeld ends the hold that a restore puts on a destination with a waiting study. A backup from
+// before edition 6 has no queue.
+func (s *upgradeSide) releaseHeld(queued instance, which ...string) {
+	if s.edition >= catalog.EditionRecords {
+		s.wantText("the queue", s.command("queue", "list", "--study", queued.study), "on hold")
+		s.command(append([]string{"queue", "retry"}, which...)...)
 	}
 }
 
@@ -205,6 +216,7 @@ func oldWebhook(old *upgradeSide) upgradeChecks {
 		},
 		restored: func(now *upgradeSide) {
 			now.command("route", "set", "hook", "--on")
+			now.releaseHeld(queued, "--kind", "webhook")
 			now.awaitMessages(hook, now.storeImage(6702).study)
 		},
 	}
