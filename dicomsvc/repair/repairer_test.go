@@ -180,3 +180,22 @@ func ringOf(counts ...int) (nodes []place.Node) {
 func repairerOf(now func() time.Time, nodes func() []place.Node, want func() place.Survive) *Repairer {
 	return New(Config{Now: now, Ring: cluster.New(cluster.Config{Topology: nodes, Survive: want})})
 }
+
+func TestLastCopyWaitsForNoDisk(t *testing.T) {
+	for down := range 2 {
+		nodes, gone := ringOf(1, 1, 1), place.DiskID{99}
+		p := &catalog.Pack{Geometry: place.Geometry{K: 1, M: 2}}
+		nodes[0].Live = down == 0
+		nodes[1].Disks = []place.Disk{{ID: nodes[1].Disk}, {ID: gone, Leaving: true, Lost: true, Awaited: true}}
+		v := ringView{nodes: nodes, by: map[place.NodeID]place.Node{}, lost: place.Lost(nodes), now: time.Unix(1e9, 0)}
+		for _, n := range nodes {
+			v.by[n.ID] = n
+			p.Placement = append(p.Placement, place.Slot{Node: n.ID, Site: n.Site, Disk: n.Disk})
+		}
+		p.Placement[1].Disk = gone
+		r := Repairer{cfg: Config{Policy: Policy{Grace: 10 * time.Minute}}, steady: v.now.Add(-repairSettle)}
+		if moves := r.plan(p, &v).moves; len(moves) != down {
+			t.Errorf("a disk is gone and %d nodes are down: got the moves %v, want %d", down, moves, down)
+		}
+	}
+}

@@ -95,8 +95,12 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 		soon = nil
 	}
 	plan.moves = place.Moves(p.Geometry, p.Placement, append(away, soon...), v.nodes, p.ID[:])
+	holders := p.Placement
+	if plan.urgent { // a node that has lost a disk may take a shard on another one
+		holders = left
+	}
 	plan.moves = slices.DeleteFunc(plan.moves, func(m place.Move) bool {
-		return slices.Contains(soon, m.Index) && place.Held(p.Placement, m.To.Node) > 0 // worth no haste
+		return slices.Contains(soon, m.Index) && place.Held(holders, m.To.Node) > 0 // worth no haste
 	})
 	for _, m := range plan.moves {
 		if slices.Contains(soon, m.Index) {
