@@ -31,7 +31,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more life fuzz-short race video dense corpus-pages samba journey guide helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more life fuzz-short race video dense corpus-pages samba journey lab guide helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -210,6 +210,17 @@ samba: # sign in at Samba as a domain controller, in a network namespace (as roo
 journey: deps build # go from the package to three sites and an alert, on four private machines (as root)
 	deploy/deb build/journey.deb
 	$(GO) test -tags full,long -count=1 -v -timeout 20m -run '^TestJourney$$' ./cmd/osteon -journey.package build/journey.deb
+
+# The guests would take long to unpack a compressed package.
+.PHONY: lab
+lab: export DPKG_DEB_COMPRESSOR_TYPE := none
+lab: # take the package through a ring's life on three guests with systemd (as root); STEPS=regexp runs some steps
+	.ci/deps lab
+	@$(ROOMY) $(MAKE) --no-print-directory build OHIF=need
+	$(ROOMY) .ci/lab build/lab 6a289a5
+	deploy/deb build/lab/share/new.deb
+	$(ROOMY) $(GO) test -tags full,long $(KEEP) -count=1 -v -timeout 40m -run '^TestLab$$' ./cmd/osteon \
+		-lab.dir $(CURDIR)/build/lab -lab.steps '$(STEPS)'
 
 .PHONY: chaos
 chaos: deps # inject every fault into rings of processes at full length, and judge the timing (as root)

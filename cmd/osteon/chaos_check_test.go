@@ -52,12 +52,30 @@ func (l *load) checkHealed(t *testing.T) {
 	t.Logf("%d instances sent, %d acknowledged, in %d studies at %d nodes", sent, acked, len(l.ledger.studyUIDs()), len(r.nodes))
 }
 
+// find returns the SOP Instance UIDs that a node finds in the series that were sent of a study.
+func (l *ledger) find(ctx context.Context, n *testNode, study string) (map[string]bool, error) {
+	sent, found := map[string]bool{}, map[string]bool{}
+	l.mu.Lock()
+	for _, e := range l.studies[study] {
+		sent[e.series] = true
+	}
+	l.mu.Unlock()
+	for series := range sent {
+		some, err := findInSeries(ctx, n, study, series)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(found, some)
+	}
+	return found, nil
+}
+
 // checkStudyAt compares what one node finds and gives of a study with the ledger.
 func (l *load) checkStudyAt(t *testing.T, n *testNode, study string) {
 	acked, sent := l.ledger.of(study)
 	ctx, cancel := context.WithTimeout(context.Background(), ringPatience)
 	defer cancel()
-	found, err := findInstances(ctx, n, study)
+	found, err := l.ledger.find(ctx, n, study)
 	if err != nil {
 		t.Errorf("query at %s: %v", n.ID, err)
 		return
@@ -92,7 +110,7 @@ func (l *load) checkAlike(t *testing.T, study string) {
 	t.Helper()
 	var first []string
 	for i, n := range l.ring.nodes {
-		found, err := findInstances(context.Background(), n, study)
+		found, err := l.ledger.find(context.Background(), n, study)
 		if err != nil {
 			t.Errorf("query at %s: %v", n.ID, err)
 			continue

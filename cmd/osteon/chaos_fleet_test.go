@@ -266,8 +266,13 @@ func (f *fleet) heal() {
 
 // report makes failures those of t.
 func (f *fleet) report(t testing.TB) {
-	f.testRing.t, f.lan.t = t, t
-	for _, h := range f.lan.hosts {
+	f.testRing.t = t
+	f.lan.report(t)
+}
+
+func (l *lan) report(t testing.TB) {
+	l.t = t
+	for _, h := range l.hosts {
 		h.t = t
 	}
 }

@@ -510,8 +510,12 @@ func (c *canary) total(least time.Duration) (total time.Duration) {
 // findInstances returns the SOP Instance UIDs that a node finds in the one series of a noise study; each may be
 // found once.
 func findInstances(ctx context.Context, n *testNode, study string) (map[string]bool, error) {
+	return findInSeries(ctx, n, study, study+".1")
+}
+
+func findInSeries(ctx context.Context, n *testNode, study, series string) (map[string]bool, error) {
 	matches, err := find(ctx, n, "IMAGE", map[dicom.Tag]string{
-		dicom.StudyInstanceUID: study, dicom.SeriesInstanceUID: study + ".1", dicom.SOPInstanceUID: "",
+		dicom.StudyInstanceUID: study, dicom.SeriesInstanceUID: series, dicom.SOPInstanceUID: "",
 	})
 	if err != nil {
 		return nil, err
