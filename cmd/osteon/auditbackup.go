@@ -73,7 +73,7 @@ func (c rescueCmd) rescueAudit(ctx context.Context, backup io.Reader, nodes []*n
 	if err := os.MkdirAll(c.Out, 0o700); err != nil {
 		return 0, 0, err
 	}
-	entries, err = replica.SalvageTo(callerFS(), filepath.Join(c.Out, rescuedAuditFile), func(s *replica.Salvage) {
+	entries, err = replica.SalvageTo(vfs.Default, filepath.Join(c.Out, rescuedAuditFile), func(s *replica.Salvage) {
 		note := func(from string, err error) {
 			if err != nil {
 				unread++

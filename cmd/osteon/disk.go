@@ -108,6 +108,9 @@ func (c diskRetireCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 		if err != nil {
 			return err
 		}
+		if err := actAsOwner(cfg.Dir); err != nil {
+			return err
+		}
 		r, err := disks.LoseDisk(cfg, config.Env{}, req)
 		if !errors.Is(err, disks.ErrServed) {
 			if err != nil {

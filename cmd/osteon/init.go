@@ -54,7 +54,7 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	if err != nil {
 		return fmt.Errorf("%w: --site: %w", term.ErrUsage, err)
 	}
-	if err := g.prepareServiceDir(cfg); err != nil {
+	if err := g.prepareDir(cfg); err != nil {
 		return err
 	}
 	result, err := node.Init(ctx, cfg, config.Env{}, node.InitRequest{

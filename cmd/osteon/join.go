@@ -37,7 +37,7 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	if err := g.prepareServiceDir(cfg); err != nil {
+	if err := g.prepareDir(cfg); err != nil {
 		return err
 	}
 	join := member.Join

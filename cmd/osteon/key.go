@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/cmd/osteon/save"
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
@@ -299,7 +301,7 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 		if len(to) == 0 {
 			to = slices.Clone(e.Recipients)
 		}
-		recipient, err := keys.SaveRecoveryKey(callerFS(), c.SaveRecoveryKey)
+		recipient, err := keys.SaveRecoveryKey(vfs.Default, c.SaveRecoveryKey)
 		if err != nil {
 			return err
 		}

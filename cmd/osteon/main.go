@@ -22,7 +22,6 @@ import (
 	_ "time/tzdata" // where the machine has no time zones of its own (search.timezone)
 
 	"github.com/alecthomas/kong"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/cmd/osteon/credential"
 	"osteon/cmd/osteon/term"
@@ -136,9 +135,6 @@ type Globals struct {
 func main() {
 	// Whatever a node makes, databases and sockets too, is its owner's alone from the first moment.
 	syscall.Umask(0o077)
-	if os.Geteuid() == 0 {
-		vfs.Default = ownerFS{vfs.Default} // every file of a node is written through it
-	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
 	"syscall"
 
@@ -14,100 +15,154 @@ import (
 	"osteon/node/config"
 )
 
-// ownerFS is the file system of a process that runs as root. It gives each new file to the owner of
-// its directory, so that a node can read all that a command has written. The command stays root,
-// because only root may be able to read its input, such as a recovery key.
-type ownerFS struct{ vfs.FS }
-
-// callerFS is for output that belongs to the caller and not to a node, such as rescued images.
-func callerFS() vfs.FS { return vfs.Root(vfs.Default) }
-
-func (o ownerFS) Unwrap() vfs.FS { return o.FS }
-
-func (o ownerFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := o.FS.Create(name, c)
-	return inherited(name, f, err)
-}
-
-func (o ownerFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
-	f, err := o.FS.OpenReadWrite(name, c, opts...)
-	return inherited(name, f, err)
-}
-
-func (o ownerFS) Lock(name string) (io.Closer, error) {
-	lock, err := o.FS.Lock(name)
-	return inherited(name, lock, err)
-}
-
-func (o ownerFS) MkdirAll(dir string, perm fs.FileMode) error {
-	parent := filepath.Dir(filepath.Clean(dir))
-	if !isAbsent(dir) || parent == dir {
-		return o.FS.MkdirAll(dir, perm)
-	}
-	if err := o.MkdirAll(parent, perm); err != nil {
-		return err
-	}
-	if err := o.FS.MkdirAll(dir, perm); err != nil {
-		return err
-	}
-	return inheritOwner(filepath.Clean(dir))
-}
-
-// inherited passes on the result of opening a file, after inheritOwner.
-func inherited[F io.Closer](name string, f F, err error) (none F, _ error) {
-	if err != nil {
-		return none, err
-	}
-	if err := inheritOwner(name); err != nil {
-		return none, errors.Join(fmt.Errorf("give %s to the owner of its directory: %w", name, err), f.Close())
-	}
-	return f, nil
-}
-
-// inheritOwner gives a file of root to the owner of its directory. It works on the open directory,
-// so that this owner cannot redirect it with a symbolic link.
-func inheritOwner(path string) error {
-	dir, err := os.OpenRoot(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	model, err := dir.Stat(".")
-	if err != nil {
-		return err
-	}
-	// A node may write to a directory of root through its group. Its key then names its user.
-	if statOf(model).Uid == 0 && model.Mode()&0o022 == 0o020 {
-		if key, err := dir.Lstat("root.key"); err == nil {
-			model = key
-		}
-	}
-	owner, name := statOf(model), filepath.Base(path)
-	if owner.Uid == 0 {
+// actAsOwner makes root use a node's files with the rights of their owner. A command calls it
+// before it opens a data directory. It does nothing for other users.
+func actAsOwner(dir string) error {
+	owner := ownerOf(dir)
+	if owner == nil {
 		return nil
 	}
-	if file, err := dir.Lstat(name); err != nil || statOf(file).Uid != 0 {
-		return err
-	}
-	err = dir.Lchown(name, int(owner.Uid), int(owner.Gid))
-	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) {
-		return nil // a container may run its node as a root who cannot give files away
+	abs, err := filepath.Abs(dir)
+	if err == nil {
+		vfs.Default = ownerFS{vfs.Root(vfs.Default), abs, owner}
 	}
 	return err
 }
 
-func statOf(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
+// actAsCaller undoes actAsOwner.
+func actAsCaller() {
+	if o, acting := vfs.Default.(ownerFS); acting {
+		vfs.Default = o.FS
+	}
+}
 
-// prepareServiceDir gives the service's user the directory in which root is about to create the
-// packaged node. Its files then follow by ownerFS.
-func (g *Globals) prepareServiceDir(cfg config.Config) error {
-	file, _ := filepath.Abs(g.File)
-	if os.Geteuid() != 0 || (file != g.installed || g.Dir != "") && !isBelow(cfg.Dir, serviceHome) {
+// ownerOf returns the user as whom root acts in a data directory. It returns nil if the process
+// keeps its own rights.
+func ownerOf(dir string) *syscall.Credential {
+	dir, err := filepath.Abs(dir)
+	if os.Geteuid() != 0 || err != nil {
 		return nil
 	}
-	user, err := lookUpUser(serviceUser)
-	if user == nil || err != nil {
-		return err
+	// The owner of a link comes before that of its target. A node may also write to a directory of
+	// root through its group.
+	paths := []string{dir, dir + "/.", dir + "/node"}
+	if isBelow(dir, serviceHome) {
+		paths = append(paths, serviceHome)
 	}
-	return machine{user: user}.ownDir(cfg.Dir)
+	for _, path := range paths {
+		info, err := os.Lstat(path)
+		if err != nil || statOf(info).Uid == 0 {
+			continue
+		}
+		owner, isService := &syscall.Credential{Uid: statOf(info).Uid, Gid: statOf(info).Gid}, false
+		if u, err := user.LookupId(fmt.Sprint(owner.Uid)); err == nil {
+			isService = u.Username == serviceUser
+			if listed, err := lookUpUser(u.Username); listed != nil && err == nil {
+				owner = listed
+			}
+		}
+		if id, err := os.Lstat(dir + "/node"); err == nil && statOf(id).Uid == 0 && info.IsDir() && !isService {
+			return nil // root runs this node, for example in a container with a user's volume
+		}
+		if withFileRights(owner, func() error { return nil }) != nil {
+			return nil // the root of a container may be unable to act as anybody else
+		}
+		return owner
+	}
+	return nil
+}
+
+func statOf(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
+
+// prepareDir is actAsOwner for a node that is about to be created. Root first gives the packaged
+// node's directory to the service's user.
+func (g *Globals) prepareDir(cfg config.Config) error {
+	file, _ := filepath.Abs(g.File)
+	if os.Geteuid() == 0 && (file == g.installed && g.Dir == "" || isBelow(cfg.Dir, serviceHome)) {
+		service, err := lookUpUser(serviceUser)
+		if service != nil && err == nil {
+			err = machine{user: service}.ownDir(cfg.Dir)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return actAsOwner(cfg.Dir)
+}
+
+// ownerFS makes every change, and every read in the data directory, with the rights of a node's
+// owner. So the node owns the new files, and a link leads only where the owner could go anyway.
+// Other reads keep root's rights, because the input of a command may be root's alone.
+type ownerFS struct {
+	vfs.FS
+	dir   string // absolute
+	owner *syscall.Credential
+}
+
+func (o ownerFS) Unwrap() vfs.FS { return o.FS }
+
+func (o ownerFS) do(work func() error) error {
+	err := withFileRights(o.owner, work)
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w (root acts as the node's owner, user ID %d: check the path for links, "+
+			"let that user enter the directories above it, and run chown -hR %[2]d %s)", err, o.owner.Uid, o.dir)
+	}
+	return err
+}
+
+func (o ownerFS) read(name string, work func() error) error {
+	if abs, err := filepath.Abs(name); err == nil && !isBelow(abs, o.dir) {
+		return work()
+	}
+	return o.do(work)
+}
+
+func (o ownerFS) Create(name string, c vfs.DiskWriteCategory) (f vfs.File, err error) {
+	err = o.do(func() error { f, err = o.FS.Create(name, c); return err })
+	return f, err
+}
+
+func (o ownerFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (f vfs.File, err error) {
+	err = o.do(func() error { f, err = o.FS.OpenReadWrite(name, c, opts...); return err })
+	return f, err
+}
+
+func (o ownerFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (f vfs.File, err error) {
+	err = o.do(func() error { f, err = o.FS.ReuseForWrite(from, to, c); return err })
+	return f, err
+}
+
+func (o ownerFS) Lock(name string) (f io.Closer, err error) {
+	err = o.do(func() error { f, err = o.FS.Lock(name); return err })
+	return f, err
+}
+
+func (o ownerFS) Link(from, to string) error {
+	return o.do(func() error { return o.FS.Link(from, to) })
+}
+
+func (o ownerFS) Rename(from, to string) error {
+	return o.do(func() error { return o.FS.Rename(from, to) })
+}
+
+func (o ownerFS) Remove(name string) error {
+	return o.do(func() error { return o.FS.Remove(name) })
+}
+
+func (o ownerFS) RemoveAll(name string) error {
+	return o.do(func() error { return o.FS.RemoveAll(name) })
+}
+
+func (o ownerFS) MkdirAll(name string, perm fs.FileMode) error {
+	return o.do(func() error { return o.FS.MkdirAll(name, perm) })
+}
+
+func (o ownerFS) Open(name string, opts ...vfs.OpenOption) (f vfs.File, err error) {
+	err = o.read(name, func() error { f, err = o.FS.Open(name, opts...); return err })
+	return f, err
+}
+
+func (o ownerFS) List(name string) (names []string, err error) {
+	err = o.read(name, func() error { names, err = o.FS.List(name); return err })
+	return names, err
 }

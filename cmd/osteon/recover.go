@@ -38,6 +38,9 @@ func (c recoverCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
+	if err := actAsOwner(cfg.Dir); err != nil {
+		return err
+	}
 	serve, _ := g.next(c.listenFlags)
 	if c.Follow > 0 {
 		if c.Unsafe || len(c.With) > 0 {

@@ -105,7 +105,7 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	defer table.Close()
 	backup := rescue.NewBackupReader(table)
-	cfg, to := rescue.Config{FS: callerFS(), Table: backup, Shards: dirs, Copies: copies, Out: c.Out, Original: c.Original, Log: log}, filepath.Clean(c.Out)
+	cfg, to := rescue.Config{FS: vfs.Default, Table: backup, Shards: dirs, Copies: copies, Out: c.Out, Original: c.Original, Log: log}, filepath.Clean(c.Out)
 	node.PrepareRescue(ctx, &cfg, nodes)
 	for _, j := range cfg.Unopened {
 		log.Warn("journal not read in full; it may hold instances that were not sealed", "dir", j.Dir, "err", j.Why)
@@ -150,7 +150,12 @@ func (c rescueCmd) warnOfLag(dirs []string, log *slog.Logger) {
 // openRemains opens those of the directories that are whole nodes with their root keys.
 func openRemains(dirs []string, key config.RootKeyConfig, log *slog.Logger) (nodes []*node.Remains) {
 	for _, dir := range dirs {
-		n, err := node.OpenLockedRemains(dir, key, config.Env{Log: log})
+		var n *node.Remains
+		err := actAsOwner(dir)
+		if err == nil {
+			n, err = node.OpenLockedRemains(dir, key, config.Env{Log: log})
+		}
+		actAsCaller() // n keeps the file system that it was opened with
 		switch {
 		case err == nil:
 			nodes = append(nodes, n)

@@ -51,7 +51,7 @@ func (c restoreBeginCmd) inPlace(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	if err := g.prepareServiceDir(cfg); err != nil {
+	if err := g.prepareDir(cfg); err != nil {
 		return err
 	}
 	r, err := node.RestoreInPlace(ctx, cfg, config.Env{}, req)

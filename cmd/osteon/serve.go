@@ -26,12 +26,15 @@ func (c serveCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errConfig, err)
 	}
+	if err := actAsOwner(cfg.Dir); err != nil {
+		return err
+	}
 	spareThread()
 	defer paceCollector()()
 	err = node.Run(ctx, cfg, config.Env{Log: log, Decoder: openjpeg.New, Notify: systemdNotifier(log)})
 	var denied *fs.PathError
-	if errors.Is(err, fs.ErrPermission) && errors.As(err, &denied) && isBelow(denied.Path, cfg.Dir) {
-		err = fmt.Errorf("%w; start the node as the owner of its files, or run as root: chown -RH %d:%d %s",
+	if os.Geteuid() != 0 && errors.Is(err, fs.ErrPermission) && errors.As(err, &denied) && isBelow(denied.Path, cfg.Dir) {
+		err = fmt.Errorf("%w; start the node as the owner of its files, or run as root: chown -hR %d:%d %s",
 			err, os.Geteuid(), os.Getegid(), cfg.Dir)
 	}
 	return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func findMachine(ctx context.Context, g *Globals) (m machine, err error) {
 // lookUpUser returns nil if there is no such user.
 func lookUpUser(name string) (*syscall.Credential, error) {
 	u, err := user.Lookup(name)
-	if errors.As(err, new(user.UnknownUserError)) {
+	if errors.As(err, new(user.UnknownUserError)) || errors.Is(err, fs.ErrNotExist) { // a container may list no users
 		return nil, nil
 	}
 	if err != nil {
@@ -106,6 +107,7 @@ func (m machine) prepare(file *setupFile, dir string) error {
 // ownDir makes a missing data directory for the node's user. It also gives that user an empty one,
 // such as a new volume.
 func (m machine) ownDir(dir string) error {
+	dir = filepath.Clean(dir) // with a final slash, Lchown would follow a link
 	if err := m.makeDir(dir); err != nil {
 		return err
 	}
@@ -113,7 +115,15 @@ func (m machine) ownDir(dir string) error {
 	if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" }) {
 		return err
 	}
-	return os.Lchown(dir, int(m.user.Uid), int(m.user.Gid))
+	if err := os.Lchown(dir, int(m.user.Uid), int(m.user.Gid)); err != nil {
+		return err
+	}
+	info, err := os.Stat(dir)
+	if err == nil && statOf(info).Uid != m.user.Uid && info.Mode()&0o020 == 0 {
+		return fmt.Errorf("%w: %s links to a directory of another user; check the link, and give its target to the user %s",
+			term.ErrUsage, dir, serviceUser)
+	}
+	return err
 }
 
 func (m machine) makeDir(dir string) error {
@@ -153,7 +163,7 @@ func (m machine) checkOwner(dir string) error {
 	}
 	if owner := statOf(info).Uid; owner != runner && runner != 0 {
 		return fmt.Errorf("%w: the node in %s belongs to user ID %d, but would run as user ID %d; "+
-			"start it as its owner, or run: chown -RH %d %s", term.ErrUsage, dir, owner, runner, runner, dir)
+			"start it as its owner, or run: chown -hR %d %s", term.ErrUsage, dir, owner, runner, runner, dir)
 	}
 	return nil
 }
@@ -168,9 +178,9 @@ func (m machine) spawn(configFile, dir string) (launch, error) {
 		return launch{}, err
 	}
 	var log *os.File
-	err = m.asUser(func() (err error) {
+	writer := machine{user: cmp.Or(m.user, ownerOf(dir))}
+	err = writer.asUser(func() (err error) {
 		log, err = os.OpenFile(filepath.Join(dir, "osteon.log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-		log, err = inherited(filepath.Join(dir, "osteon.log"), log, err)
 		return err
 	})
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -138,7 +139,9 @@ func LoseDisk(cfg config.Config, env config.Env, req DiskRequest) (r AddedDisk, 
 		return r, err
 	}
 	lock, err := env.FS.Lock(env.FS.PathJoin(cfg.Dir, "lock"))
-	if err != nil {
+	if denied, ok := errors.AsType[*os.PathError](err); ok && os.IsPermission(denied) {
+		return r, err
+	} else if err != nil {
 		return r, fmt.Errorf("%w: %w", ErrServed, err)
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()

@@ -70,7 +70,11 @@ func beginEscrow(ctx context.Context, m *member.Member, given string) (path stri
 	}
 	besideRoot, inDir := RecoveryKeyPlaces(m.Env().FS, m.Dir())
 	path = cmp.Or(given, besideRoot)
-	recipient, err := SaveRecoveryKey(m.Env().FS, path)
+	fs := m.Env().FS
+	if given != "" { // this file is the caller's, even if root acts as the node's user
+		fs = vfs.Root(fs)
+	}
+	recipient, err := SaveRecoveryKey(fs, path)
 	if err != nil && given == "" { // the root key may be on a read-only mount
 		path = inDir
 		recipient, err = SaveRecoveryKey(m.Env().FS, path)
