@@ -8,8 +8,9 @@
 // record in the catalog. The node changes its own entry first, and Run retries until the catalog
 // agrees. A retired disk is emptied only if its mark names this node and this disk.
 //
-// A disk that is unmounted or read-only is gone. The ring records it as failed at once, so no
-// promise relies on its shards. Repair waits for a grace, and every pass tries the disk again.
+// A disk that is unmounted, read-only or too slow at the start is gone. The ring records it as
+// failed at once, so no promise relies on its shards. Repair waits for a grace, and every pass
+// tries the disk again.
 //
 // One pass over the disks runs at a time, and it may wait for the ring. Room, Rooms and the metrics
 // read the result of the last pass and never wait for a pass.

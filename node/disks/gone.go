@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"syscall"
-	"time"
 
 	"osteon/erasure"
-	"osteon/erasure/place"
 	"osteon/node/member"
 	"osteon/raft/vault"
 )
@@ -18,14 +17,23 @@ import (
 // mayReturn reports whether a disk with this fault is only gone. A dead ext4 disk can be read-only
 // too, so a disk returns only after a write has succeeded.
 func mayReturn(fault error) bool {
-	causes := []error{errNotMounted, erasure.ErrDiskGone, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS}
+	causes := []error{errNotMounted, errStuckDisk, erasure.ErrDiskGone, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS}
 	return vault.Exhausted(fault) || slices.ContainsFunc(causes, func(c error) bool { return errors.Is(fault, c) })
 }
 
+func isReadOnly(e member.DiskEntry) bool { return strings.Contains(e.Failed, syscall.EROFS.Error()) }
+
 // attach gives a disk to the store if it is mounted and writable.
-func (mg *Manager) attach(e member.DiskEntry) error {
+func (mg *Manager) attach(e member.DiskEntry) (fault error) {
+	if mg.stuck[e.Disk].isWaiting() { // another probe would block another thread
+		return errStuckDisk
+	}
+	defer func() { mg.stuck[e.Disk], _ = errors.AsType[stuckError](fault) }()
+	if isReadOnly(e) {
+		mg.wasReadOnly[e.Disk] = true
+	}
 	switch err := claim(e, mg.env.FS, mg.id); {
-	case errors.Is(err, errStuckDisk), mayReturn(err):
+	case mayReturn(err):
 		return err
 	case err != nil:
 		return fmt.Errorf("%w: %w", errNotMounted, err)
@@ -38,7 +46,7 @@ func (mg *Manager) attach(e member.DiskEntry) error {
 
 // attachFailed lets the store read a failed disk, if that is possible.
 func (mg *Manager) attachFailed(e member.DiskEntry) {
-	if present(e, mg.env.FS, mg.id) == nil && mg.store.AddDisk(mg.storeDisk(e)) == nil {
+	if !mg.stuck[e.Disk].isWaiting() && present(e, mg.env.FS, mg.id) == nil && mg.store.AddDisk(mg.storeDisk(e)) == nil {
 		mg.store.FailDisk(e.Disk, errors.New(e.Failed))
 	}
 }
@@ -89,7 +97,8 @@ func (mg *Manager) takeBack() error {
 	for _, e := range gone {
 		fault := mg.attach(e)
 		for _, o := range gone { // two that were mounted in each other's places
-			if errors.Is(fault, errNotMounted) && present(member.DiskEntry{Disk: e.Disk, Path: o.Path}, mg.env.FS, mg.id) == nil {
+			if errors.Is(fault, errNotMounted) && !mg.stuck[o.Disk].isWaiting() &&
+				present(member.DiskEntry{Disk: e.Disk, Path: o.Path}, mg.env.FS, mg.id) == nil {
 				mg.env.Log.Warn("disk has a new mount point", "disk", e.Disk, "path", o.Path, "before", e.Path)
 				if err := mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Path = o.Path }); err != nil {
 					return err
@@ -103,8 +112,14 @@ func (mg *Manager) takeBack() error {
 		}
 		if fault == nil {
 			mg.compareSoon() // removes the shards that were rebuilt elsewhere meanwhile
-		} else if mayReturn(fault) && fault.Error() != e.Failed {
+		} else if fault.Error() != e.Failed {
 			mg.attachFailed(e) // it may have come back read-only
+		}
+	}
+	for _, e := range mg.member.Disks() {
+		if e.Failed == "" && mg.wasReadOnly[e.Disk] { // the kernel may have found damage on it
+			delete(mg.wasReadOnly, e.Disk)
+			mg.scrubNow()
 		}
 	}
 	return nil
@@ -119,15 +134,10 @@ func (mg *Manager) observe() {
 		} else if _, known := mg.goneSince[e.Disk]; !known {
 			mg.goneSince[e.Disk] = mg.env.Now()
 		}
-		if mg.wentWithin(e.Disk, mg.grace) {
+		seen.several = seen.several || !e.Retired
+		if since, gone := mg.goneSince[e.Disk]; gone && mg.env.Now().Sub(since).Abs() < mg.grace {
 			seen.awaited = append(seen.awaited, e.Disk)
 		}
 	}
 	mg.seen.Store(&seen)
-}
-
-// wentWithin reports whether a disk is gone, and has been so for less than period.
-func (mg *Manager) wentWithin(disk place.DiskID, period time.Duration) bool {
-	since, gone := mg.goneSince[disk]
-	return gone && mg.env.Now().Sub(since).Abs() < period
 }

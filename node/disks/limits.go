@@ -14,8 +14,6 @@ const (
 	disksShare   = 20 // of the time goes at most into looking through the catalog
 	disksMax     = gossip.DisksMax - 1
 	diskMarkMax  = 20 * time.Second // to read it: a drive may have to spin up
-	// mountDelayMax is how long a boot may take to mount a disk: systemd waits so long for a device.
-	mountDelayMax = 90 * time.Second
 	// homeReserve is how many percent of the first disk are left to the journal where other disks can take shards.
 	homeReserve = 10
 )

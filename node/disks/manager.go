@@ -55,9 +55,11 @@ type Manager struct {
 	hotBytes              func() int64
 	grace                 time.Duration
 
-	tending      chan struct{}              // cap 1: full while tendDisks is at work, which waits for the ring
-	disksChanged chan struct{}              // cap 1: tendDisks has something to do
-	goneSince    map[place.DiskID]time.Time // guarded by tending
+	tending      chan struct{}               // cap 1: full while tendDisks is at work, which waits for the ring
+	disksChanged chan struct{}               // cap 1: tendDisks has something to do
+	goneSince    map[place.DiskID]time.Time  // guarded by tending, like the next two
+	stuck        map[place.DiskID]stuckError // the last probe that took too long
+	wasReadOnly  map[place.DiskID]bool       // to be scrubbed when it returns
 	seen         atomic.Pointer[observation]
 }
 
@@ -65,6 +67,7 @@ type Manager struct {
 type observation struct {
 	disks   []erasure.DiskStatus
 	awaited []place.DiskID // gone, and within their grace
+	several bool           // the node has an additional disk, even if that has failed
 }
 
 // New returns a Manager without a store. Only Wake may be called before Use.
@@ -74,6 +77,7 @@ func New(cfg Config) *Manager {
 		member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self(), assessor: cfg.Assessor,
 		compareSoon: cfg.CompareSoon, scrubNow: cfg.ScrubNow, hotBytes: cfg.HotBytes,
 		grace: cfg.Grace, goneSince: map[place.DiskID]time.Time{},
+		stuck: map[place.DiskID]stuckError{}, wasReadOnly: map[place.DiskID]bool{},
 		tending: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1),
 	}
 }

@@ -102,6 +102,14 @@ func tryWrite(fs vfs.FS, path string) error {
 	})
 }
 
+// A stuckError is errStuckDisk with the channel on which the late answer arrives.
+type stuckError struct{ answer <-chan error }
+
+func (stuckError) Error() string { return errStuckDisk.Error() }
+func (stuckError) Unwrap() error { return errStuckDisk }
+
+func (s stuckError) isWaiting() bool { return s.answer != nil && len(s.answer) == 0 }
+
 // askDrive returns errStuckDisk if ask takes too long.
 func askDrive(ask func() error) error {
 	answer := make(chan error, 1)
@@ -112,6 +120,6 @@ func askDrive(ask func() error) error {
 	case err := <-answer:
 		return err
 	case <-late.C:
-		return errStuckDisk
+		return stuckError{answer}
 	}
 }

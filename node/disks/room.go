@@ -17,7 +17,7 @@ func roomFor(free, total int64, reserve int64) int64 {
 // A failed disk is listed, with place.NoRoom, only during its grace. Repair waits while it is listed.
 func (mg *Manager) Rooms() map[place.DiskID]int64 {
 	seen := mg.seen.Load()
-	if seen == nil || len(seen.disks)+len(seen.awaited) < 2 {
+	if seen == nil || !seen.several {
 		return nil
 	}
 	rooms := map[place.DiskID]int64{}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -37,17 +36,17 @@ func (mg *Manager) Use(store *erasure.Store) error {
 	}
 	for _, e := range mg.member.Disks() {
 		// Earlier releases gave up a read-only disk for good.
-		if e.Failed == "" || e.Gone || strings.Contains(e.Failed, syscall.EROFS.Error()) {
+		if e.Failed == "" || e.Gone || isReadOnly(e) {
 			if err := mg.record(e, mg.attach(e)); err != nil {
 				return err
 			}
-		} else {
-			mg.attachFailed(e)
 		}
 	}
 	for _, e := range mg.member.Disks() {
-		if e.Gone {
+		if e.Failed != "" {
 			mg.attachFailed(e)
+		}
+		if e.Gone {
 			mg.observe() // the node's first announcement must ask for the grace
 		}
 	}
@@ -151,8 +150,6 @@ func (mg *Manager) tendDisk(ctx context.Context, by catalog.Principal, e member.
 	switch {
 	case err != nil:
 		return err
-	case !empty && mg.wentWithin(e.Disk, mountDelayMax): // failing would cancel its retirement
-		return nil
 	case !empty && e.Failed != "" && r.State == catalog.DiskRetiring:
 		return set(catalog.DiskFailed)
 	case !empty:

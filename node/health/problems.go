@@ -49,7 +49,9 @@ func (c *Checkup) Include(other Checkup) {
 func merge(all []Problem, known []Finding, node string, found []Finding) []Problem {
 	for _, f := range found {
 		sameKey := func(g Finding) bool { return g.Key == f.Key && g.Health == f.Health }
-		if isCalm(f) || slices.ContainsFunc(known, sameKey) {
+		// A full check may rate a fault lower than its quick form does, such as a disk that was rebuilt.
+		isKnown := func(g Finding) bool { return sameKey(g) || g.Key == f.Key && g.Found == f.Found }
+		if isCalm(f) || slices.ContainsFunc(known, isKnown) {
 			continue
 		}
 		i := slices.IndexFunc(all, func(p Problem) bool {

@@ -3,6 +3,7 @@ package nodetest
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/disks"
 	"osteon/node/health"
+	"osteon/node/member"
 )
 
 // addDisk gives a node another disk.
@@ -166,6 +168,12 @@ func TestFailedDiskIsMissed(t *testing.T) {
 			s.ring.Await("what the disk had is made anew", func() bool { return s.disk("a1", "/b").State != "active" && s.disk("a1", "/b").Holds.Shards == 0 })
 			time.Sleep(time.Minute)
 			s.wantFailedDisks("a1", "/b")
+			if more := a.Node().Health().Doctor(t.Context()).Problems; slices.ContainsFunc(more, func(p health.Problem) bool { return p.Check == "disk /b" }) {
+				t.Errorf("the doctor lists the node's own disk again: %+v", more)
+			}
+			if a.Node().Disks().Rooms() == nil {
+				t.Error("the first disk keeps no reserve for the journal")
+			}
 		}
 		unmount()
 		awaitRebuild()
@@ -313,8 +321,12 @@ func TestNodeStartsWithoutADisk(t *testing.T) {
 			wantGone("read-only")
 			s.wantAllReadable(objects)
 
+			mended := a.Env().Filled().Now()
 			a.Disk.Watch(nil)
 			s.ring.Await("the disk is used again", func() bool { return s.disk("a1", "/b").State == "active" })
+			if scrub, err := a.Node().Archive().Scrubber().Status(); err != nil || scrub.Started.Before(mended) {
+				t.Errorf("no scrub began when the read-only disk returned: %+v, %v", scrub, err)
+			}
 			s.wantFailedDisks("a1")
 			s.wantSound(objects)
 			s.ring.Close()
@@ -334,14 +346,95 @@ func TestRestoreWaitsForAMissingDisk(t *testing.T) {
 		time.Sleep(time.Minute)
 		a.Stop()
 		s.ring.must(a.Disk.Mount().Rename("/b", "/elsewhere"))
-		s.ring.must(a.Disk.Mount().RemoveAll("/dead"))
+		failWrites(a, "/dead/", func() error { return syscall.EIO })
 		a.RestoreInPlace(node.RestoreRequest{Identity: key})
 		s.wantError(s.finishRestore(true), "the disk /b of a1 is missing")
 		s.ring.must(a.Disk.Mount().Rename("/elsewhere", "/b"))
+		time.Sleep(10 * time.Second)
+		s.wantError(s.finishRestore(true), "the disk /dead of a1 is missing or has failed")
 		_, err := a.Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/dead", Lost: true})
 		s.ring.must(err)
 		time.Sleep(10 * time.Second)
 		s.ring.must(s.finishRestore(false))
+		s.ring.Close()
+	})
+}
+
+// failWrites lets fault decide the result of each change below dir.
+func failWrites(n *Node, dir string, fault func() error) {
+	n.Disk.Watch(func(_ Op, name string) error {
+		if strings.HasPrefix(name, dir) {
+			return fault()
+		}
+		return nil
+	})
+}
+
+// A disk is slow at one start, goes while it is being retired, and takes no writes at another start.
+func TestTroubledDiskOfASingleNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newScenario(t, 77, 1, 1, defaultWaits)
+		a := s.node("a1")
+		id := s.addDisk("a1", "/b")
+		var objects []*object
+		for s.disk("a1", "/b").Holds.Shards == 0 {
+			objects = append(objects, s.sealSome(1)...)
+		}
+		restart := func(fault func() error) {
+			a.Stop()
+			failWrites(a, "/b/", fault)
+			a.Start()
+			s.ring.AwaitReady()
+		}
+		isActive := func() bool { return s.disk("a1", "/b").State == "active" }
+
+		var probes atomic.Int32
+		answer := make(chan struct{})
+		restart(func() error { probes.Add(1); <-answer; return nil })
+		time.Sleep(time.Minute)
+		if d := s.disk("a1", "/b"); !d.Gone || probes.Load() != 1 {
+			t.Errorf("got %+v and %d probes, want a disk that may return and one probe", d, probes.Load())
+		}
+		close(answer)
+		s.ring.Await("the slow disk is used", isActive)
+
+		_, err := a.Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/b"})
+		s.ring.must(err)
+		s.ring.must(a.Disk.Mount().Rename("/b", "/elsewhere"))
+		time.Sleep(15 * time.Second)
+		if !place.Lost(a.Node().Topology())[id] {
+			t.Error("the shards of a missing disk count because it is being retired")
+		}
+		s.ring.must(a.Disk.Mount().Rename("/elsewhere", "/b"))
+		s.ring.Await("the disk is back", isActive)
+
+		restart(func() error { return syscall.EIO })
+		s.wantFailedDisks("a1", "/b")
+		s.wantAllReadable(objects)
+		s.ring.Close()
+	})
+}
+
+func TestStoppingNodeDeclaresNoDiskFailed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 78, 3, 1, defaultWaits)
+		a := s.node("a1")
+		s.addDisk("a1", "/b")
+		manager, stopped := a.Node().Disks(), make(chan struct{})
+		a.Unplug() // its attempt to hand over the leadership then prolongs the stop
+		go func() { a.Stop(); close(stopped) }()
+		synctest.Wait()
+		began := time.Now()
+		s.ring.must(a.Disk.Mount().Rename("/b", "/elsewhere"))
+		manager.Wake()
+		if <-stopped; time.Since(began) == 0 {
+			t.Error("the node had stopped before the disk went")
+		}
+		if id, err := member.LoadIdentity(a.Disk.Mount(), a.Config().Dir); err != nil || id.Disks[0].Failed != "" {
+			t.Errorf("got %+v, %v; want a disk in use", id.Disks, err)
+		}
 		s.ring.Close()
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
+	"osteon/node/disks"
 	"osteon/node/internal/backup"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -105,16 +106,16 @@ func (s *Service) answer(ctx context.Context, q question) (a answer, err error) 
 	case q.Prove > 0:
 		a.Trials, err = s.try(ctx, true, q.Prove)
 	}
-	disks := []place.DiskID{s.m.Self().Disk}
+	ids := []place.DiskID{s.m.Self().Disk}
 	for _, e := range s.m.Disks() {
-		disks = append(disks, e.Disk)
-		if e.Gone && !e.Retired && (q.Strays != nil || len(q.Has) > 0) { // it may hold packs that the backup lacks
-			return a, fmt.Errorf("the disk %s of %s is missing or read-only; mount it, or give it up there with osteon disk retire --lost",
+		ids = append(ids, e.Disk)
+		if e.Failed != "" && e.Failed != disks.CalledLost && !e.Retired && (q.Strays != nil || len(q.Has) > 0) { // it may hold packs that the backup lacks
+			return a, fmt.Errorf("the disk %s of %s is missing or has failed; mount it and run osteon disk add there, or give it up with osteon disk retire --lost",
 				e.Path, s.m.Self().Name)
 		}
 	}
 	for _, name := range q.Has {
-		a.Has = append(a.Has, slices.ContainsFunc(disks, func(disk place.DiskID) bool {
+		a.Has = append(a.Has, slices.ContainsFunc(ids, func(disk place.DiskID) bool {
 			_, err := s.cfg.Store.ShardHeader(erasure.ShardFile{Name: name, Disk: disk}) // ransomware may have overwritten it
 			return err == nil
 		}))
