@@ -209,6 +209,7 @@ func TestWrongContainerIsNotDeliveredWhole(t *testing.T) {
 		"another object, then good": {f.container(other, other), good},
 		"damaged, then wrong plain": {flippedAt(good, 30), flippedAt(f.data, 90)},
 	} {
+		f := newForms(t, nil) // the repair of this damage must not reach the next case
 		f.replace(f.holders[0], copies[0])
 		f.replace(f.holders[1], copies[1])
 		got, err := streamed(f.open(f.outsider))
