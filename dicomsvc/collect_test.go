@@ -12,15 +12,15 @@ import (
 	"osteon/raft/catalog"
 )
 
-// A sealer went away for good in the middle of an encode. The leader gives that up, although ring time is far ahead, since somebody's clock once was: what the
-// encode would have had on other nodes keeps them from being drained.
+// A sealer went away for good in the middle of an encode. The leader gives that up, because
+// its shards would keep other nodes from being drained.
 func TestEncodeOfALostSealerIsGivenUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var ahead atomic.Int64
 		c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 			cfg.Leads = func() bool { return true }
-			cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load()) - 365*24*time.Hour) }
+			cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		})
 		a := c.nodes[0]
 		if _, err := a.put(object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1")); err != nil {

@@ -262,7 +262,7 @@ var walls = map[string][]string{
 // seams are calls that reach past a seam; only the named packages, which own them, may make them.
 var seams = map[string][]string{
 	"time.Now":                {"cmd/osteon", "cmd/osteon/save", "cmd/planted", "cmd/tier", "node/listen", "node/gossip", "node/config", "bench"},
-	"time.Since":              {"cmd/osteon", "cmd/planted", "cmd/tier", "node/gossip", "bench"},
+	"time.Since":              {"cmd/osteon", "cmd/planted", "cmd/tier", "node/gossip", "node/internal/clock", "bench"},
 	"time.Until":              {"cmd/osteon", "bench"},
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
 	"os.OpenFile":             {"cmd/osteon", "cmd/osteon/save", "bench"},

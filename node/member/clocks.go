@@ -23,10 +23,9 @@ type PeerClock struct {
 
 // Clocks compares this node's clock with those of the other members. It is safe for concurrent use.
 type Clocks struct {
-	m       *Member
-	machine func() time.Time
-	clock   *clock.Clock  // it is the Now of the member's Env
-	saving  chan struct{} // holds a token while clockFile is written
+	m      *Member
+	clock  *clock.Clock  // it is the Now of the member's Env
+	saving chan struct{} // holds a token while clockFile is written
 }
 
 // Ask compares clocks with all peers at once, and returns the results in the same order.
@@ -52,9 +51,9 @@ func (cl *Clocks) Median(ctx context.Context) (time.Time, error) {
 
 func (cl *Clocks) askClock(ctx context.Context, p place.Node) PeerClock {
 	c := PeerClock{Name: p.Name}
-	began := cl.machine()
+	began := cl.clock.Machine()
 	facts, err := cl.m.AskFacts(ctx, p.ID)
-	c.RTT = cl.machine().Sub(began)
+	c.RTT = cl.clock.Machine().Sub(began)
 	if c.Err = err; err == nil {
 		c.Ahead = facts.Now.Sub(began.Add(c.RTT / 2))
 		c.MTU = cl.m.link.PathMTU(ctx, p.ID)

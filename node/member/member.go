@@ -75,7 +75,7 @@ type settings struct {
 
 // newMember returns a member with nothing opened yet.
 func newMember(cfg config.Config, env config.Env) *Member {
-	clocks := Clocks{machine: env.Now, clock: clock.New(env.Now), saving: make(chan struct{}, 1)}
+	clocks := Clocks{clock: clock.New(env.Now), saving: make(chan struct{}, 1)}
 	env.Now = clocks.clock.Now
 	m := &Member{
 		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog}, env: env, clocks: clocks,

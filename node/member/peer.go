@@ -94,7 +94,7 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 	case err == nil && req.Trust:
 		return json.Marshal(m.Identity().Trust)
 	case err == nil && req.Facts:
-		return json.Marshal(Facts{Now: m.clocks.machine(), Trusted: m.clocks.shared(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+		return json.Marshal(Facts{Now: m.clocks.clock.Machine(), Trusted: m.clocks.shared(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
 	case err == nil && req.Jobs:
 		return json.Marshal(m.jobReport())
 	case err == nil && req.call() != callNone:

@@ -161,7 +161,9 @@ func (r Revival) fill(ctx context.Context, cfg config.Config, env config.Env, id
 		return err
 	}
 	csr, err1 := newLinkKey(cfg, env, v)
-	ca, err2 := (&Member{cat: r.Catalog, vault: v, env: env}).ca(ctx)
+	signer := newMember(cfg, env)
+	signer.cat, signer.vault = r.Catalog, v
+	ca, err2 := signer.ca(ctx)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (cl *Clocks) shared() time.Time {
 // cannot learn the time. So of its two times it takes the earlier at which the CA was valid.
 func (cl *Clocks) linkTime(caBegan time.Time) func() time.Time {
 	return func() time.Time {
-		early, late := cl.Trusted(), cl.machine()
+		early, late := cl.Trusted(), cl.clock.Machine()
 		if late.Round(0).Before(early) {
 			early, late = late, early
 		}
@@ -81,7 +81,7 @@ func (cl *Clocks) linkTime(caBegan time.Time) func() time.Time {
 
 // signingTime dates certificates. Until the others have answered, it is the later of the two times.
 func (cl *Clocks) signingTime() time.Time {
-	now, machine := cl.clock.Now(), cl.machine()
+	now, machine := cl.clock.Now(), cl.clock.Machine()
 	if !cl.State().IsCompared && machine.Round(0).After(now) {
 		return machine
 	}
@@ -116,7 +116,7 @@ func (cl *Clocks) resume() {
 	if cl.m.cat.Reached(catalog.EditionTime) { // before that, one wrong clock could set ring time
 		guess.Trusted, _ = cl.m.cat.Time(context.Background()) // the catalog reports its own damage
 	} else if own, err := x509.ParseCertificate(cl.m.id.Certificate); err == nil {
-		if signed := own.NotAfter.Add(-CertificateValidity); cl.machine().Before(signed) {
+		if signed := own.NotAfter.Add(-CertificateValidity); cl.clock.Machine().Before(signed) {
 			guess.Trusted = signed
 		}
 	}
@@ -205,7 +205,7 @@ func (cl *Clocks) timeJobs() []cluster.Job {
 		st, before := cl.State(), was
 		compared, was = cl.clock.Now(), st
 		if st.IsCorrected && !before.IsCorrected {
-			cl.m.env.Log.Warn("this machine's clock is not the ring's time; using the ring's", "machine", cl.machine().UTC(), "ring", compared.UTC())
+			cl.m.env.Log.Warn("this machine's clock is not the ring's time; using the ring's", "machine", cl.clock.Machine().UTC(), "ring", compared.UTC())
 		}
 		if st.Trusted.IsZero() == before.Trusted.IsZero() && st.IsSettled == before.IsSettled {
 			return nil

@@ -107,6 +107,9 @@ func (c *Clock) Now() time.Time {
 	return c.timeAt(s.now, s, r)
 }
 
+// Machine returns the time of the machine's own clock.
+func (c *Clock) Machine() time.Time { return c.machine() }
+
 // Trusted returns a time that has certainly come. It is Now until the first Resume or Compare.
 func (c *Clock) Trusted() time.Time {
 	s, r := c.current()
