@@ -209,7 +209,6 @@ func TestWrongContainerIsNotDeliveredWhole(t *testing.T) {
 		"another object, then good": {f.container(other, other), good},
 		"damaged, then wrong plain": {flippedAt(good, 30), flippedAt(f.data, 90)},
 	} {
-		f := newForms(t, nil) // the repair of this damage must not reach the next case
 		f.replace(f.holders[0], copies[0])
 		f.replace(f.holders[1], copies[1])
 		got, err := streamed(f.open(f.outsider))
@@ -217,6 +216,8 @@ func TestWrongContainerIsNotDeliveredWhole(t *testing.T) {
 			t.Errorf("%s: %v after %d of %d bytes, want ErrCorrupt and some withheld", name, err, len(got), len(f.data))
 		}
 	}
+	f = newForms(t, nil) // the repair of that damage must not mend the next copy
+	good, other = f.container(f.data, f.data), flippedAt(f.data, 10)
 	// The wrong copy is gone when the read starts again, so only the bytes that were sent are wrong.
 	f.replace(f.holders[0], f.container(other, other))
 	f.replace(f.holders[1], good)
