@@ -63,7 +63,7 @@ type Identity struct {
 	Certificate []byte `json:"certificate"`
 	// Trust is set from the first key rotation on.
 	Trust *trustState `json:"trust,omitempty"`
-	// Disks are further disks with shards. The node does not start without those that are in use.
+	// Disks are further disks with shards.
 	Disks []DiskEntry `json:"disks,omitempty"`
 	// Peers are the other members as last known: they are asked when there is no catalog to say so.
 	Peers []peerAddress `json:"peers,omitempty"`

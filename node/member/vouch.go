@@ -67,7 +67,8 @@ type standing struct {
 	callers map[place.NodeID]string // see noteCaller
 	rounds  map[place.NodeID]uint64 // see sighting.Round
 
-	othersLed bool // a node that answered follows a leader
+	othersLed  bool      // a node that answered follows a leader
+	leaderless time.Time // since when enough nodes have answered without one; see outlastDoubt
 }
 
 // sighted answers what was known of a node, and remembers what it tells.
@@ -323,7 +324,7 @@ func (st *standing) vouch(end ring.End) error {
 
 // followDoubt returns errStartOver if the last process ended in doubt, and the others have a leader
 // without this node. The leader may have refilled the log, so the others need not doubt it again.
-// Without a leader, as when most machines were rolled back, the log is judged as at any start.
+// Otherwise the node starts without voting, and outlastDoubt decides.
 func (st *standing) followDoubt(others []place.NodeID, s sighting, end ring.End) error {
 	why := st.m.Identity().Doubted
 	if why == "" {
@@ -339,6 +340,38 @@ func (st *standing) followDoubt(others []place.NodeID, s sighting, end ring.End)
 	if led {
 		return fmt.Errorf("%w: %w: %s", errStartOver, ErrRolledBack, why)
 	}
+	return nil
+}
+
+// outlastDoubt judges the last process's doubt after a round of answers. A leader confirms it. It
+// ends once enough nodes have answered without a leader for electionPatience, as when most machines
+// were rolled back: the ring then needs this log. Silence decides nothing.
+func (st *standing) outlastDoubt() error {
+	why := st.m.Identity().Doubted
+	if why == "" {
+		return nil
+	}
+	others, now := st.m.Others(), st.m.env.Now()
+	voters, end := st.m.ring.Voters()
+	needed := false
+	st.mu.Lock()
+	switch {
+	case st.doubt != "":
+	case st.othersLed && !st.m.ring.Released():
+		st.doubt, st.led = why, true
+	case !st.enough(st.m.id.Node, len(others), voters, end):
+		st.leaderless = time.Time{}
+	case st.leaderless.IsZero():
+		st.leaderless = now
+	default:
+		needed = now.Sub(st.leaderless).Abs() >= electionPatience
+	}
+	clear(st.vouched) // the next round asks all nodes again
+	st.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	st.m.env.Log.Warn("this node was rolled back, but keeps its log, because the ring has no leader without it", "why", why)
 	return st.m.ChangeIdentity(func(id *Identity) { id.Doubted = "" })
 }
 
@@ -403,10 +436,10 @@ func (st *standing) secondProcess(ctx context.Context, nodes []place.NodeID, s s
 // one who vouched has a longer log, the voters that it names will do: of those that this node knew before it was away one may have
 // gone for ever.
 func (st *standing) mayVote() {
-	others := st.m.Others()
+	others, doubted := st.m.Others(), st.m.Identity().Doubted != ""
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.doubt != "" || st.m.ring.Released() || st.m.LeftBehind() != nil {
+	if doubted || st.doubt != "" || st.m.ring.Released() || st.m.LeftBehind() != nil {
 		return
 	}
 	voters, end := st.m.ring.Voters()
@@ -510,6 +543,9 @@ func (st *standing) stand(ctx context.Context, ask []place.NodeID) error {
 		err = st.secondProcess(ctx, ask, s, end)
 	}
 	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	if err := st.outlastDoubt(); err != nil {
 		return err
 	}
 	if err := st.rolledBack(); err != nil {

@@ -88,3 +88,22 @@ func TestLostAnswersAreNoRollback(t *testing.T) {
 		}
 	})
 }
+
+func TestRollbackWithMemoryOutlastsACutLine(t *testing.T) {
+	t.Parallel()
+	threeSites(t, func(t *testing.T, s *stored) {
+		s.store()
+		forgetReports(t, s.b)
+		for i := 0; i < 30 && !s.ring.Logged(saysOlder); i++ {
+			time.Sleep(time.Second)
+		}
+		s.ring.Net.Isolate("b1")
+		time.Sleep(time.Minute)
+		s.ring.Net.Heal()
+		time.Sleep(time.Minute)
+		s.awaitVotes(3)
+		if got := s.b.Node().Member().Identity().Incarnation; got != 2 {
+			t.Errorf("the node votes as incarnation %d, want 2", got)
+		}
+	})
+}
