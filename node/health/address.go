@@ -18,7 +18,7 @@ import (
 )
 
 // reachTimeout outlasts the lookups and the probe by which another node tries this node's address.
-const reachTimeout = 20 * time.Second
+const reachTimeout = 30 * time.Second
 
 // A reachAnswer is the answer to member.CallReach.
 type reachAnswer struct {
@@ -54,21 +54,42 @@ func (w *addressWatch) answer(ctx context.Context, from place.NodeID, _ member.R
 	a := reachAnswer{From: connectionsTo(w.member.Link(), from).Address}
 	for _, n := range w.member.Topology().Nodes() {
 		if n.ID == from {
-			env := w.member.Env()
-			network := reach.Net{ListenPacket: env.ListenPacket, Dial: env.Dial}
 			a.Address = n.Address
-			a.Reached = reach.Names(ctx, n.Address, a.From) || network.Probe(ctx, n.Address).UDP
 		}
+	}
+	targets := reach.Endpoints(ctx, a.Address)
+	if a.Reached = slices.Contains(targets, a.From); a.Reached {
+		return json.Marshal(a)
+	}
+	taken := reach.Endpoints(ctx, w.advertised)
+	for _, p := range w.member.Link().Stats().Peers {
+		taken = append(taken, p.Address)
+	}
+	if !leadsElsewhere(targets, taken, a.From) {
+		env := w.member.Env()
+		r := reach.Net{ListenPacket: env.ListenPacket, Dial: env.Dial}.Probe(ctx, a.Address)
+		if !r.Tested && !r.Simulated {
+			return nil, member.Refuse(member.CodeUnavailable, "this node could not try the address")
+		}
+		a.Reached = r.UDP
 	}
 	return json.Marshal(a)
 }
 
-// ask returns the addresses at which the other nodes see this node, if none of them reaches it. A
-// node that is silent, or that runs an older release, does not count.
-func (w *addressWatch) ask(ctx context.Context) (seen []string) {
+// leadsElsewhere reports whether a node other than the sender would answer a probe of the targets.
+// A probe does not tell who answers.
+func leadsElsewhere(targets, taken []netip.AddrPort, sender netip.AddrPort) bool {
+	return slices.ContainsFunc(targets, func(t netip.AddrPort) bool {
+		return slices.Contains(taken, t) || t.Addr().IsLoopback() && !sender.Addr().IsLoopback()
+	})
+}
+
+// ask returns the addresses at which the other nodes see this node, and the nodes that tried, if none
+// of them reaches it. all is false if a connected node is silent, or runs an older release.
+func (w *addressWatch) ask(ctx context.Context) (seen, tried []string, all bool) {
 	peers := w.member.Link().Stats().Peers
 	if slices.ContainsFunc(peers, func(p link.PeerStats) bool { return p.Accepted > 0 }) {
-		return nil
+		return nil, nil, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
@@ -83,20 +104,23 @@ func (w *addressWatch) ask(ctx context.Context) (seen []string) {
 		})
 	}
 	asking.Wait()
-	for _, a := range answers {
+	for i, a := range answers {
 		if a.Reached {
-			return nil
+			return nil, nil, false
 		}
 		if a.Address == w.advertised && a.From.IsValid() { // a catalog may not have a new address yet
 			seen = append(seen, a.From.String())
+			tried = append(tried, w.member.Topology().Label(peers[i].Peer.Node))
 		}
 	}
 	slices.Sort(seen)
-	return slices.Compact(seen)
+	slices.Sort(tried)
+	return slices.Compact(seen), tried, len(tried) == len(peers)
 }
 
 func (w *addressWatch) step(ctx context.Context) error {
-	seen := strings.Join(w.ask(ctx), " and ")
+	addresses, tried, all := w.ask(ctx)
+	seen := strings.Join(addresses, " and ")
 	if seen == "" {
 		w.misses = 0
 		w.fault.Store(nil)
@@ -105,19 +129,27 @@ func (w *addressWatch) step(ctx context.Context) error {
 	if w.misses++; w.misses < missesBroken {
 		return nil
 	}
-	fault := &Finding{
-		Check: "link.advertise", Health: HealthBad,
-		Found: fmt.Sprintf("no other node reaches %s at its link.advertise, %s; they see it at %s",
-			w.member.Self().Name, w.advertised, seen),
-		Works: "The node serves its callers. New studies may get no shards on it.",
-		Remedy: "If the machine's address has changed, correct link.advertise or its DNS name, and " +
-			"restart the node. Otherwise forward that port to the node, for UDP and TCP.",
-	}
-	if w.fault.Swap(fault) == nil {
+	fault := unreachedFinding(w.member.Self().Name, w.advertised, seen, tried, all)
+	if last := w.fault.Swap(fault); all && (last == nil || last.Health != fault.Health) {
 		w.member.Env().Log.Error("no other node reaches this node at link.advertise",
 			"advertise", w.advertised, "seen_at", seen, "remedy", fault.Remedy)
 	}
 	return nil
+}
+
+// unreachedFinding is only a warning unless all connected nodes have tried the address.
+func unreachedFinding(name, advertised, seen string, tried []string, all bool) *Finding {
+	health, who := HealthBad, "no other node reaches"
+	if !all {
+		health, who = HealthWarn, strings.Join(tried, " and ")+" cannot reach"
+	}
+	return &Finding{
+		Check: "link.advertise", Health: health,
+		Found: fmt.Sprintf("%s %s at its link.advertise, %s; they see it at %s", who, name, advertised, seen),
+		Works: "The node serves its callers. New studies may get no shards on it.",
+		Remedy: "If the machine's address has changed, correct link.advertise or its DNS name, and " +
+			"restart the node. Otherwise forward that port to the node, for UDP and TCP.",
+	}
 }
 
 func (w *addressWatch) concerns() []Finding {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -33,6 +32,8 @@ type Result struct {
 	// Tested is false if the probe could not run, as on a simulated network.
 	Tested   bool
 	UDP, TCP bool
+	// Simulated is set if the network has no real sockets.
+	Simulated bool
 	// PacketBytes is the largest tested IP packet that arrived.
 	PacketBytes int
 	// DropsLarger is set if larger packets were lost, and no router said so.
@@ -51,6 +52,7 @@ func (n Net) Probe(ctx context.Context, address string) (r Result) {
 	}
 	defer conn.Close()
 	socket, ok := conn.(*net.UDPConn)
+	r.Simulated = !ok
 	if r.host, r.port, err = net.SplitHostPort(address); err != nil || !ok {
 		return r
 	}
@@ -82,17 +84,20 @@ func (n Net) ProbeAll(ctx context.Context, addresses []string) []Result {
 	return results
 }
 
-// Names reports whether address, which is host:port, stands for the endpoint.
-func Names(ctx context.Context, address string, endpoint netip.AddrPort) bool {
+// Endpoints returns what address, which is host:port, stands for.
+func Endpoints(ctx context.Context, address string) (all []netip.AddrPort) {
 	if literal, err := netip.ParseAddrPort(address); err == nil {
-		return literal == endpoint
+		return []netip.AddrPort{literal}
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return false
+		return nil
 	}
 	targets, _ := resolve(ctx, host, port) // an unknown name stands for nothing
-	return slices.ContainsFunc(targets, func(t *net.UDPAddr) bool { return t.String() == endpoint.String() })
+	for _, t := range targets {
+		all = append(all, netip.AddrPortFrom(t.AddrPort().Addr().Unmap(), t.AddrPort().Port()))
+	}
+	return all
 }
 
 // resolve returns the host's first IPv4 address and its first IPv6 address, in that order.
