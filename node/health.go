@@ -22,7 +22,7 @@ func (n *Node) newReporter() *health.Reporter {
 		HL7Queues: n.hospital.Outbox().Summary, Prefetch: n.hospital.Prefetch().Status,
 		RouteFaults: n.transfer.Routes.Failing, RouteMistakes: n.transfer.Routes.Mistakes,
 		Migrations: n.transfer.Migrations().Summary, Sends: n.transfer.Dispatch.Backlogs,
-		Queue: n.transfer.Dispatch.All(), SyslogWaiting: n.audit.store.Cursor("syslog").Waiting,
+		Queue: n.transfer.Dispatch.All(), SyslogWaiting: n.audit.replicas.Queue().Waiting,
 		Instances: a.Instances, Open: a.Open, Alerts: n.alerts,
 	})
 }

@@ -20,7 +20,7 @@ func newSyslog(c config.SyslogConfig, env config.Env, a auditLog, jobs *cluster.
 		return nil
 	}
 	return atna.NewSender(atna.Config{
-		Queue: a.store.Cursor("syslog"), QueryOf: a.recorder.QueryOf, Log: env.Log, Jobs: jobs,
+		Queue: a.replicas.Queue(), QueryOf: a.recorder.QueryOf, Log: env.Log, Jobs: jobs,
 		Dial: func(ctx context.Context) (net.Conn, error) { return env.Dial(ctx, "tcp", c.To) },
 		TLS:  func() (*tls.Config, error) { return atna.LoadTLS(c.To, c.CA, c.Cert, c.Key) },
 	})

@@ -38,11 +38,11 @@ func (k *Keeper) Signed() (entries int64) {
 }
 
 // Sizes returns the number of signed entries of each log. Expired entries count too, so a size falls
-// only if the store has lost entries.
+// only if the store has lost entries. See also MendedSuffix.
 func (k *Keeper) Sizes() map[string]int64 {
 	sizes := map[string]int64{}
 	for log := range k.shelf.all() {
-		sizes[log] = k.shelf.size(log)
+		sizes[k.shelf.sizeName(log)] = k.shelf.size(log)
 	}
 	return sizes
 }
@@ -73,7 +73,7 @@ func (k *Keeper) WriteBackupSince(ctx context.Context, w io.Writer, sizes map[st
 		return err
 	}
 	for _, o := range k.shelf.offers() {
-		if err := k.backUp(ctx, packed, o, sizes[o.Log]); err != nil {
+		if err := k.backUp(ctx, packed, o, sizes[k.shelf.sizeName(o.Log)]); err != nil {
 			return fmt.Errorf("back up audit log %s: %w", o.Log, err)
 		}
 	}

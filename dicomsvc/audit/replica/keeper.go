@@ -59,7 +59,8 @@ type Keeper struct {
 	starting gate // held over I/O by start and abandon
 	started  bool
 
-	givingWay gate // held over I/O by giveWay
+	givingWay gate             // held over I/O by giveWay
+	moves     map[string]*move // by log
 
 	mu    sync.Mutex
 	peers map[place.NodeID]*peer
@@ -74,7 +75,7 @@ func New(cfg Config) *Keeper {
 	}
 	k := &Keeper{
 		cfg: cfg, store: cfg.Store, shelf: newShelf(cfg.Store), starting: make(gate, 1), givingWay: make(gate, 1),
-		peers: map[place.NodeID]*peer{}, lost: map[string]int64{},
+		peers: map[place.NodeID]*peer{}, lost: map[string]int64{}, moves: map[string]*move{},
 	}
 	if err := k.start(); err != nil {
 		cfg.Log.Error("audit log could not be started; retrying", "err", err)
@@ -90,7 +91,7 @@ func (k *Keeper) start() error {
 	if k.started {
 		return nil
 	}
-	if err := k.shelf.load(); err != nil {
+	if err := errors.Join(k.shelf.loadForks(), k.shelf.load()); err != nil {
 		return err
 	}
 	if err := k.begin(); err != nil {

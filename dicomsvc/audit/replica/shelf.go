@@ -68,10 +68,11 @@ type shelf struct {
 
 	mu    sync.Mutex
 	seals map[string]seal
+	forks map[string]fork
 }
 
 func newShelf(store *audit.Store) *shelf {
-	return &shelf{store: store, writing: make(gate, 1), seals: map[string]seal{}}
+	return &shelf{store: store, writing: make(gate, 1), seals: map[string]seal{}, forks: map[string]fork{}}
 }
 
 // load reads the seals. A damaged seal counts as missing, so that new records still spread.
@@ -193,7 +194,7 @@ func (s *shelf) add(p piece, expiredBefore time.Time) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	log := p.run.Log
-	if s.differs(log, p.seal.tree) {
+	if f, ok := s.fork(log); ok && f.droppedIn(p.run) || s.differs(log, p.seal.tree) {
 		return fmt.Errorf("audit log %s: %w", log, audit.ErrDiverged)
 	}
 	if head, _ := s.store.Head(log); p.seal.Size > head.Size {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc/audit/replica"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
@@ -282,5 +283,24 @@ func TestLaterCatalogWinsOverLaterClock(t *testing.T) {
 	must(0, s.copy.extend(t.Context()))
 	if b := must(Open(t.Context(), config.Env{}, s.key, time.Time{}, s.local.in, s.copy.in)); b.of.in != s.copy.in {
 		t.Errorf("got %s", b)
+	}
+}
+
+func TestMendedAuditLogBeginsOneGeneration(t *testing.T) {
+	s := newSite(t)
+	s.audit = "common, dropped branch"
+	s.tick(every)
+	const log = "log" + replica.MendedSuffix
+	s.audit = "common, undone"
+	s.cfg.AuditSizes = func() map[string]int64 { return map[string]int64{log: int64(len(s.audit))} }
+	s.cfg.WriteAudit = func(_ context.Context, w io.Writer, from map[string]int64) error {
+		_, err := io.WriteString(w, s.audit[from[log]:])
+		return err
+	}
+	s.tick(every)
+	s.want(time.Time{}, s.live())
+	began := s.local.now.name
+	if s.tick(every); s.local.now.name != began {
+		t.Error("another generation began")
 	}
 }

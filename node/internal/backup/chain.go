@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/audit/replica"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/bucket"
 	"osteon/raft/catalog"
@@ -88,7 +89,7 @@ func (c *chain) advance(ctx context.Context) error {
 	if len(recipients) == 0 || c.readOnly() {
 		return untidy
 	}
-	if err = c.extend(ctx); err == nil && (c.now == nil || c.spent || c.now.keyEpoch < c.floor()) {
+	if err = c.extend(ctx); err == nil && (c.now == nil || c.spent || c.now.keyEpoch < c.floor() || c.holdsDroppedLog()) {
 		if err = c.begin(ctx); err == nil {
 			err, untidy = c.extend(ctx), c.tidy(ctx)
 		}
@@ -175,15 +176,30 @@ func (c *chain) abandon() {
 	c.use(nil, Head{})
 }
 
+// predatesMending reports whether a generation may hold another version of a mended audit log.
+func (h Head) predatesMending(log string) bool {
+	plain, mended := strings.CutSuffix(log, replica.MendedSuffix)
+	return mended && h.Audit[plain] > 0 && h.Audit[log] == 0
+}
+
+// holdsDroppedLog reports whether a mended audit log needs a new generation. A restore keeps the
+// first version that it reads.
+func (c *chain) holdsDroppedLog() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(c.cfg.AuditSizes())), c.head.predatesMending)
+}
+
 // content returns the step that leads from an earlier one to f, without its rows.
 func (c *chain) content(ctx context.Context, f *catalog.Frozen, before Head) (next content, err error) {
 	next.Head = Head{From: before.Index, Index: f.Index, KeyEpoch: c.cfg.Vault.Epoch(), Audit: map[string]int64{}}
 	maps.Copy(next.Audit, before.Audit)
+	since := maps.Clone(next.Audit)
 	for log, size := range c.cfg.AuditSizes() {
-		if size > before.Audit[log] && (c.auditFault == nil || !c.cfg.Now().Before(c.auditRetry)) {
+		if before.predatesMending(log) {
+			since[log] = math.MaxInt64 // it waits for the next generation
+		} else if size > before.Audit[log] && (c.auditFault == nil || !c.cfg.Now().Before(c.auditRetry)) {
 			next.Audit[log] = size
 			next.audit = func(w io.Writer) error {
-				c.auditFault, c.auditRetry = c.cfg.WriteAudit(ctx, w, before.Audit), c.cfg.Now().Add(auditPause)
+				c.auditFault, c.auditRetry = c.cfg.WriteAudit(ctx, w, since), c.cfg.Now().Add(auditPause)
 				return c.auditFault
 			}
 		}
