@@ -39,6 +39,9 @@ func TestMisdatedStepsHideNoOthers(t *testing.T) {
 					past[s.now.Add(time.Second)] = s.live()
 				}
 			}
+			past[s.now.Add(3*time.Hour)] = s.live()
+			s.now = s.now.Add(4 * time.Hour)
+			s.stepWith(0)
 			for at, want := range past {
 				s.want(at, want)
 			}

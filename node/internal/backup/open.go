@@ -86,15 +86,25 @@ func choose(ctx context.Context, places []*bucket.Bucket, folder string, at time
 	return found, nil
 }
 
-// stepsUntil returns the steps that lead to the state at a time. If a wrong clock dated some steps,
-// the dates pass that time more than once. The pass that comes closest to it counts.
+// stepsUntil returns the steps that lead to the state at a time. They end at the latest date up to
+// that time, wherever a wrong clock has put later dates.
 func stepsUntil(steps []step, at time.Time) []step {
 	n := 0
 	for i, s := range steps {
-		passes := !s.at.After(at) && (i+1 == len(steps) || steps[i+1].at.After(at))
-		if passes && (n == 0 || !s.at.Before(steps[n-1].at)) {
+		if !s.at.After(at) && (n == 0 || !s.at.Before(steps[n-1].at)) {
 			n = i + 1
 		}
+	}
+	// If earlier dates follow, either they or those before them are wrong. The fewer count as wrong.
+	behind, ahead := 0, 0
+	for n+behind < len(steps) && !steps[n+behind].at.After(at) {
+		behind++
+	}
+	for behind > 0 && ahead < n && steps[n-1-ahead].at.After(steps[n].at) {
+		ahead++
+	}
+	if ahead < behind || n+behind == len(steps) {
+		n += behind
 	}
 	return steps[:n]
 }
