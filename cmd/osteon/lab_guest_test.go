@@ -44,6 +44,8 @@ type guest struct {
 	line   *host    // the site's router, under the address of the guest
 	subnet string   // the first three numbers of its address
 	disks  []string // the disk files of the next boot; each has its name as its label
+	// isEmulated makes QEMU run the next boot.
+	isEmulated bool
 
 	kernel *exec.Cmd
 	off    chan struct{} // closed when the kernel has ended
@@ -139,22 +141,34 @@ func boot(guests ...*guest) {
 	}
 }
 
+const guestMAC = "52:54:00:00:00:01"
+
+// uml returns the command that boots the guest with the given options of the kernel. Every system
+// call passes between two of its processes, which is much faster on one core.
+func (g *guest) uml(options string) []string {
+	command := append([]string{
+		"taskset", "--cpu-list", fmt.Sprint(slices.Index(g.lab.guests, g) % runtime.NumCPU()),
+		"linux.uml", "mem=1500M", "uml_dir=" + g.Dir, "hostfs=" + *labDir + "/share", "root=/dev/ubda",
+		"con=null", "con0=null,fd:1", "ssl=null", "systemd.setenv=WIRE=vec0",
+		"vec0:transport=tap,ifname=tap0,gro=1,mac=" + guestMAC, // large stores stall without gro
+	}, strings.Fields(options)...)
+	for i, file := range g.disks {
+		command = append(command, fmt.Sprintf("ubd%d=%s", i, file))
+	}
+	return command
+}
+
 func (g *guest) switchOn() {
+	machine := g.uml
+	if g.isEmulated {
+		machine = g.qemu
+	}
 	// The shell is the first process of a namespace, so all of the kernel's processes end with it.
-	// Every system call passes between two of them, which is much faster on one core.
 	// setpriv leaves the kernel no right to set the real clock.
 	kernel := g.line.command("sh", "-c", `"$@" >>"$0" 2>&1; exit`, g.Dir+".log",
-		"taskset", "--cpu-list", fmt.Sprint(slices.Index(g.lab.guests, g)%runtime.NumCPU()),
-		"setpriv", "--bounding-set=-all,+net_admin,+net_raw", "--inh-caps=-all",
-		"linux.uml", "mem=1500M", "uml_dir="+g.Dir, "hostfs="+*labDir+"/share",
-		"root=/dev/ubda", "rw", "quiet",
-		"con=null", "con0=null,fd:1", "ssl=null",
-		"vec0:transport=tap,ifname=tap0,gro=1,mac=52:54:00:00:00:01", // large stores stall without gro
-		"systemd.hostname="+g.ID, "systemd.show_status=no",
-		"systemd.setenv=ADDRESS="+g.line.address, "systemd.setenv=ROUTER="+g.subnet+".1")
-	for i, file := range g.disks {
-		kernel.Args = append(kernel.Args, fmt.Sprintf("ubd%d=%s", i, file))
-	}
+		"setpriv", "--bounding-set=-all,+net_admin,+net_raw", "--inh-caps=-all")
+	kernel.Args = append(kernel.Args, machine("rw quiet systemd.show_status=no systemd.hostname="+g.ID+
+		" systemd.setenv=ADDRESS="+g.line.address+" systemd.setenv=ROUTER="+g.subnet+".1")...)
 	kernel.Dir, kernel.SysProcAttr = g.Dir+"/disks", tiedTo(syscall.SIGKILL)
 	kernel.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID
 	release, err := startTied(kernel)
@@ -179,11 +193,15 @@ func cutPower(guests ...*guest) {
 
 // shutDown stops a guest in order.
 func (g *guest) shutDown() {
-	out, err := g.try("systemctl --no-block start poweroff.target") // which may end the session
+	g.try("systemctl --no-block start poweroff.target") // the shutdown may end the session
+	g.awaitOff()
+}
+
+func (g *guest) awaitOff() {
 	select {
 	case <-g.off:
 	case <-time.After(ringPatience):
-		g.lab.t.Fatalf("%s does not shut down: %v\n%s", g.ID, err, out)
+		g.lab.t.Fatalf("%s still runs after %s", g.ID, ringPatience)
 	}
 }
 

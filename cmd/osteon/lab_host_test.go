@@ -96,26 +96,34 @@ func labDiskUnmounted(l *lab, north, _, _ *guest) {
 	north.wantDiskUsed(labDisk1)
 }
 
-// A machine that boots from old disk files notices it, gets its shards back, and forks no audit log.
-func labRollback(l *lab, _, south, _ *guest) {
+func labRollback(_ *lab, _, south, _ *guest) {
 	south.shutDown()
-	restore := south.saveDisks()
-	boot(south)
+	south.rollBack()
+}
+
+// rollBack lets a stopped guest work for a while, and then starts it from its old files again. The
+// node must notice that, get its shards back, and leave the audit log intact.
+func (g *guest) rollBack() {
+	l := g.lab
+	restore := g.saveDisks()
+	boot(g)
 	l.awaitWhole()
-	in := l.storeSealed(south)
-	hasShard := fmt.Sprintf("find /var/lib/osteon /srv -path '*/shards/*%s*' | grep .",
-		l.awaitStudy(south.testNode, in.study).Packs[0].Pack)
-	south.run("%s", hasShard)
-	l.store(south)
-	cutPower(south)
+	const listShards = `find /var/lib/osteon /srv -name '*.shard' -printf '%f\n'`
+	old := g.run("%s", listShards)
+	l.storeSealed(g)
+	lost := g.run("%s | grep -vxF '%s'", listShards, old)
+	l.store(g)
+	cutPower(g)
 	restore()
-	log := south.watchLog()
-	boot(south)
+	log := g.watchLog()
+	boot(g)
 	l.until("the node logs the rollback", func() (any, bool) { return log(), strings.Contains(log(), "rejoins without a vote") })
 	l.awaitWhole()
-	l.storeSealed(south)
-	south.await(hasShard)
-	south.await("osteon audit accept --reason snapshot; osteon audit verify")
+	l.storeSealed(g)
+	for _, shard := range strings.Fields(lost) {
+		g.await(listShards + " | grep " + shard)
+	}
+	l.guests[0].await("osteon audit accept --reason snapshot; osteon audit verify")
 }
 
 // A node with a new address says that nobody reaches it, and where the others see it.

@@ -41,6 +41,7 @@ var labStory = []struct {
 	{"disk-missing", labDiskMissing},
 	{"disk-unmounted", labDiskUnmounted},
 	{"rollback", labRollback},
+	{"snapshot", labSnapshot},
 	{"address", labAddress},
 	{"root", labRoot},
 	{"remove", labRemove},
@@ -103,7 +104,8 @@ func (l *lab) install(file string) {
 	})
 	first := l.guests[0]
 	first.run("%s", first.firstSetup())
-	key := first.run("osteon key escrow --save-recovery-key /run/recovery.key >/dev/null; cat /run/recovery.key")
+	first.run("osteon key escrow --save-recovery-key /run/recovery.key")
+	key := first.run("cat /run/recovery.key")
 	l.check(os.WriteFile(*labDir+"/share/recovery.key", []byte(key+"\n"), 0o600))
 	for _, g := range l.guests[1:] {
 		join, err := first.admin().JoinLine(l.t.Context(),
@@ -139,7 +141,7 @@ func (l *lab) awaitWhole() {
 		l.until(n.ID+" sees a whole ring", func() (any, bool) {
 			s, err := n.admin().Status(l.t.Context())
 			voters := slices.DeleteFunc(slices.Clone(s.Nodes), func(m health.NodeStatus) bool { return !m.Live || !m.Voter })
-			return []any{s, err}, s.Ready && len(voters) == len(l.nodes)
+			return []any{s.NotReady, s.Nodes, err}, s.Ready && len(voters) == len(l.nodes)
 		})
 	}
 }
@@ -170,10 +172,10 @@ func (l *lab) storeSealed(g *guest) instance {
 	return in
 }
 
-// duringStores calls f while a scanner sends to each node. Every store must succeed, unless f has
-// announced that its node is down.
-func (l *lab) duringStores(f func(scanners *load)) {
-	scanners := &load{ring: l.testRing, ledger: l.ledger, up: map[*testNode]bool{}, slow: 3}
+// duringStores calls f while a scanner sends to each node, with a pause between images. Every store
+// must succeed, unless f has announced that its node is down.
+func (l *lab) duringStores(pause time.Duration, f func(scanners *load)) {
+	scanners := &load{ring: l.testRing, ledger: l.ledger, up: map[*testNode]bool{}, slow: pause / storePace}
 	scanners.ctx, scanners.cancel = context.WithCancel(l.t.Context())
 	defer scanners.stop()
 	scanners.study.Store(int64(l.study + 1))
@@ -222,7 +224,7 @@ func labUpgrade(l *lab, north, south, _ *guest) {
 	l.store(south)
 	l.awaitApplied(south.testNode)
 	south.setClock(0)
-	l.duringStores(func(scanners *load) {
+	l.duringStores(6*storePace, func(scanners *load) {
 		for _, g := range l.guests {
 			g.await("osteon node restart-check " + g.ID)
 			scanners.expect(false, g.testNode)
@@ -231,14 +233,14 @@ func labUpgrade(l *lab, north, south, _ *guest) {
 			scanners.expect(true, g.testNode)
 		}
 		north.await("osteon status --json | grep 'ring time'")
-		l.t.Log(north.run("osteon upgrade check; osteon upgrade finalize"))
+		north.run("osteon upgrade check; osteon upgrade finalize")
 	})
 	north.await("osteon status --json | tee /run/said; grep -q leader /run/said; ! grep 'ring time' /run/said")
 	north.undo(north.correctNewStudy())
 }
 
 func labPowerCut(l *lab, _, _, _ *guest) {
-	l.duringStores(func(scanners *load) {
+	l.duringStores(0, func(scanners *load) {
 		scanners.expect(false, l.nodes...)
 		cutPower(l.guests...)
 	})
@@ -250,7 +252,7 @@ func labPowerCut(l *lab, _, _, _ *guest) {
 // labSiteLoss loses the site that created the ring, during stores.
 func labSiteLoss(l *lab, north, south, east *guest) {
 	l.readBack()
-	l.duringStores(func(scanners *load) {
+	l.duringStores(storePace, func(scanners *load) {
 		scanners.expect(false, north.testNode)
 		cutPower(north)
 		l.nodes = l.nodes[1:]
