@@ -102,6 +102,7 @@ func (a *admission) admit(ctx context.Context, request []byte) ([]byte, error) {
 	if err := a.m.ring.AddNonvoter(ctx, n.ID, n.Incarnation); err != nil {
 		a.m.env.Log.Warn("new node not yet in Raft, the leader adds it later", "node", n.ID, "err", err)
 	}
+	a.m.clocks.clock.ExpectOthers()
 	a.m.env.Log.Info("node joined", "node", n.ID, "name", n.Name, "site", n.Site)
 	response := joinResponse{Certificate: certificate, CA: ca.Certificate().Raw, Trust: a.m.Identity().Trust, Bundle: a.m.vault.Bundle(), Epoch: a.m.id.Epoch}
 	if req.Adopt != nil {

@@ -14,7 +14,6 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
-	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/ring"
@@ -52,7 +51,7 @@ func Revive(ctx context.Context, cfg config.Config, env config.Env, r Revival) (
 	}
 	r.Restoration.First = cmp.Or(r.Restoration.First, id.Epoch)
 	m := newMember(cfg, env)
-	if !statefile.Exists(env.FS, m.Path(clockFile)) { // the clock of a new machine may be wrong
+	if _, err := readSavedTime(m); err != nil { // the clock of a new machine may be wrong
 		if err := (savedTime{Trusted: r.Restoration.Newest}).write(m); err != nil {
 			return Self{}, err
 		}

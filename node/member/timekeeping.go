@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -101,11 +102,20 @@ func (t savedTime) write(m *Member) error {
 	return statefile.Write(m.env.FS, m.Path(clockFile), statefile.Summed(clockMagic, body))
 }
 
+func readSavedTime(m *Member) (t savedTime, _ error) {
+	raw, err := statefile.Read(m.env.FS, m.Path(clockFile), 1<<10)
+	body, ok := statefile.Unsummed(clockMagic, raw)
+	if !ok {
+		return t, cmp.Or(err, errors.New("its checksum differs"))
+	}
+	err = json.Unmarshal(body, &t)
+	return t, err
+}
+
 // resume reads the trusted time, or guesses it.
 func (cl *Clocks) resume() {
-	raw, err := statefile.Read(cl.m.env.FS, cl.m.Path(clockFile), 1<<10)
-	var saved savedTime
-	if body, ok := statefile.Unsummed(clockMagic, raw); ok && json.Unmarshal(body, &saved) == nil {
+	saved, err := readSavedTime(cl.m)
+	if err == nil {
 		cl.clock.Resume(clock.State{Trusted: saved.Trusted, HasJumped: saved.HasJumped})
 		return
 	}
@@ -138,6 +148,8 @@ func (cl *Clocks) save(ctx context.Context) error {
 func (cl *Clocks) compareAtStart(ctx context.Context) {
 	if len(cl.m.Others()) == 0 || !cl.State().IsPlausible {
 		_, _ = cl.compare(ctx) // clockLoop tries again
+	} else {
+		cl.clock.ExpectOthers()
 	}
 }
 
@@ -195,11 +207,14 @@ func (cl *Clocks) Confirm(ctx context.Context, about time.Time) (time.Time, erro
 func (cl *Clocks) timeJobs() []cluster.Job {
 	var compared time.Time
 	var was clock.State
+	var answered int
 	keepTime := func(ctx context.Context) error {
-		if st := cl.State(); st.IsSettled && !st.IsCorrected && !was.IsCorrected && cl.clock.Now().Sub(compared).Abs() < compareCalmEvery {
+		isCalm := !was.IsCorrected && answered == len(cl.m.Others())
+		if st := cl.State(); isCalm && st.IsSettled && !st.IsCorrected && cl.clock.Now().Sub(compared).Abs() < compareCalmEvery {
 			return nil
 		}
-		if _, err := cl.compare(ctx); err != nil {
+		readings, err := cl.compare(ctx)
+		if answered = len(readings); err != nil {
 			return ring.ErrNoQuorum
 		}
 		st, before := cl.State(), was

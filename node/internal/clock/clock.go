@@ -95,6 +95,16 @@ func (c *Clock) Compare(readings []Reading) {
 	})
 }
 
+// ExpectOthers says that other nodes exist. Until they answer, they count as showing this time, so
+// the machine's clock cannot jump alone.
+func (c *Clock) ExpectOthers() {
+	c.change(func(s *state, _ time.Duration) {
+		if len(s.peers) == 0 {
+			s.peers = []time.Duration{s.most}
+		}
+	})
+}
+
 // Confirm trusts the time of most machines. The other nodes follow at their next Compare.
 func (c *Clock) Confirm() {
 	c.change(func(s *state, _ time.Duration) { s.trusted, s.hasTrust = s.median(), true })

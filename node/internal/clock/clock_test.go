@@ -147,6 +147,13 @@ func TestANodeLearnsTheTrustedTime(t *testing.T) {
 	r.want(0, 0, false)
 }
 
+func TestANodeDoesNotJumpBeforeTheOthersAnswer(t *testing.T) {
+	r := newRing(t, 1)
+	r.clocks[0].ExpectOthers()
+	r.wrong[0] = 2 * time.Hour
+	r.want(0, 0, true)
+}
+
 func TestShiftKeepsDeadlines(t *testing.T) {
 	now := time.Now()
 	if got := shiftWall(now, -11*year); got.Sub(now) != 0 || got.Round(0).Sub(now) != -11*year {
