@@ -12,7 +12,7 @@ import (
 )
 
 func TestViewerTokenEndsSoonOrWithItsSession(t *testing.T) {
-	withRing(t, 2, nil, func(t *testing.T, _ *nodetest.Ring, at []*desk) {
+	withRing(t, 2, nil, func(t *testing.T, ring *nodetest.Ring, at []*desk) {
 		a, b := at[0], at[1]
 		ticket := a.signIn("alice")
 		alice := a.want(200, ticket.Token, "the session")
@@ -43,7 +43,7 @@ func TestViewerTokenEndsSoonOrWithItsSession(t *testing.T) {
 		token, err = people.NewViewerTokens(a.Service).Issue(a.want(200, ticket.Token, "a new session"), "1.2.3")
 		check(t, err)
 		for i, status := range []int{200, 200, 401} {
-			a.node.Clock.Set(time.Duration(i+1) * 21 * time.Minute)
+			ring.SetClocks(time.Duration(i+1) * 21 * time.Minute)
 			a.want(200, ticket.Token, "the session in use")
 			a.want(status, token, "21 minutes later")
 		}
