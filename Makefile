@@ -215,6 +215,7 @@ journey: deps build # go from the package to three sites and an alert, on four p
 .PHONY: lab
 lab: export DPKG_DEB_COMPRESSOR_TYPE := none
 lab: # take the package through a ring's life on three guests with systemd (as root); STEPS=regexp runs some steps
+	@! sh .ci/lacks lab $(RELEASES) | sed 's/^/make lab needs /' | grep .
 	.ci/deps lab
 	@$(ROOMY) $(MAKE) --no-print-directory build OHIF=need
 	$(ROOMY) .ci/lab build/lab 6a289a5

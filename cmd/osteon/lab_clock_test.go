@@ -70,11 +70,13 @@ func labClock(l *lab, north, south, _ *guest) {
 
 	rules, err := north.admin().Retention(ctx)
 	l.check(err)
-	due, err := north.admin().ExpiredBy(ctx, rules, time.Now().AddDate(12, 0, 0))
-	l.check(err)
-	for _, study := range []string{during.Study, shared.study} {
-		if !slices.ContainsFunc(due, func(e curate.Expired) bool { return e.Study == study }) {
-			l.t.Errorf("a rule of 10 years keeps study %s for more than 12", study)
+	for years, want := range map[int]bool{5: false, 12: true} {
+		due, err := north.admin().ExpiredBy(ctx, rules, time.Now().AddDate(years, 0, 0))
+		l.check(err)
+		for _, study := range []string{during.Study, shared.study} {
+			if slices.ContainsFunc(due, func(e curate.Expired) bool { return e.Study == study }) != want {
+				l.t.Errorf("study %s expires within %d years: got %t, want %t", study, years, !want, want)
+			}
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/sys/unix"
 
 	"osteon/node/listen"
 )
@@ -146,8 +146,16 @@ const guestMAC = "52:54:00:00:00:01"
 // uml returns the command that boots the guest with the given options of the kernel. Every system
 // call passes between two of its processes, which is much faster on one core.
 func (g *guest) uml(options string) []string {
+	var allowed unix.CPUSet
+	g.lab.check(unix.SchedGetaffinity(0, &allowed))
+	var cores []int
+	for core := 0; len(cores) < allowed.Count(); core++ {
+		if allowed.IsSet(core) {
+			cores = append(cores, core)
+		}
+	}
 	command := append([]string{
-		"taskset", "--cpu-list", fmt.Sprint(slices.Index(g.lab.guests, g) % runtime.NumCPU()),
+		"taskset", "--cpu-list", fmt.Sprint(cores[slices.Index(g.lab.guests, g)%len(cores)]),
 		"linux.uml", "mem=1500M", "uml_dir=" + g.Dir, "hostfs=" + *labDir + "/share", "root=/dev/ubda",
 		"con=null", "con0=null,fd:1", "ssl=null", "systemd.setenv=WIRE=vec0",
 		"vec0:transport=tap,ifname=tap0,gro=1,mac=" + guestMAC, // large stores stall without gro
@@ -166,7 +174,7 @@ func (g *guest) switchOn() {
 	// The shell is the first process of a namespace, so all of the kernel's processes end with it.
 	// setpriv leaves the kernel no right to set the real clock.
 	kernel := g.line.command("sh", "-c", `"$@" >>"$0" 2>&1; exit`, g.Dir+".log",
-		"setpriv", "--bounding-set=-all,+net_admin,+net_raw", "--inh-caps=-all")
+		"setpriv", "--bounding-set=-all,+net_admin,+net_raw,+dac_read_search", "--inh-caps=-all")
 	kernel.Args = append(kernel.Args, machine("rw quiet systemd.show_status=no systemd.hostname="+g.ID+
 		" systemd.setenv=ADDRESS="+g.line.address+" systemd.setenv=ROUTER="+g.subnet+".1")...)
 	kernel.Dir, kernel.SysProcAttr = g.Dir+"/disks", tiedTo(syscall.SIGKILL)

@@ -113,6 +113,9 @@ func (g *guest) rollBack() {
 	l.storeSealed(g)
 	lost := g.run("%s | grep -vxF '%s'", listShards, old)
 	l.store(g)
+	if g.isEmulated {
+		time.Sleep(20 * time.Second) // a running node misses a rollback that undoes under two of its reports
+	}
 	cutPower(g)
 	restore()
 	log := g.watchLog()

@@ -84,18 +84,12 @@ func labTang(l *lab, north, south, east *guest) {
 	boot(l.guests...)
 	l.awaitWhole()
 
-	// After the manual's steps for a theft, the node opens with its new secret. Its old secret is
-	// useless, even on the network.
-	servers := []*guest{south, east}
-	for _, g := range servers {
-		g.run("%s", l.tangRecipe("tangd-rotate-keys"))
-	}
-	north.bindToTang("secret2.jwe")
-	for _, g := range servers {
-		g.run("%s", l.tangRecipe("shred"))
-	}
+	// After the manual's steps for a theft, an old secret is useless, even on the network.
+	l.each(func(g *guest) { g.run("%s", l.tangRecipe("tangd-rotate-keys")) })
+	l.each(func(g *guest) { g.bindToTang("secret2.jwe") })
+	l.each(func(g *guest) { g.run("%s", l.tangRecipe("old-tang")) })
 	if said, err := north.try("clevis decrypt </etc/osteon/secret1.jwe"); err == nil || !strings.Contains(said, "server") {
 		l.t.Errorf("got %q and %v, want the servers to refuse the old secret", said, err)
 	}
-	north.run("sed -i '/previous:/,$d' %s; systemctl restart osteon", labConfig)
+	l.each(func(g *guest) { g.run("sed -i '/previous:/,$d' %s; systemctl restart osteon", labConfig) })
 }

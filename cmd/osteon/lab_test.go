@@ -249,9 +249,26 @@ func labPowerCut(l *lab, _, _, _ *guest) {
 	l.readBack()
 }
 
+// wantSoundShards scrubs a node. readBack cannot show that, because hot copies may serve it.
+func (g *guest) wantSoundShards() {
+	l := g.lab
+	before, err := g.admin().Scrubbed(l.t.Context())
+	l.check(err)
+	now, err := g.admin().Scrub(l.t.Context())
+	l.check(err)
+	l.until(g.ID+" has scrubbed its shards", func() (any, bool) {
+		now, err = g.admin().Scrubbed(l.t.Context())
+		return []any{now, err}, err == nil && now.Round > before.Round && !now.Running
+	})
+	if l.t.Logf("%s has checked %d shards", g.ID, now.Checked); now.Checked == 0 || now.Bad > 0 {
+		l.t.Errorf("%s: got %+v, want only sound shards", g.ID, now)
+	}
+}
+
 // labSiteLoss loses the site that created the ring, during stores.
 func labSiteLoss(l *lab, north, south, east *guest) {
 	l.readBack()
+	l.each((*guest).wantSoundShards)
 	l.duringStores(storePace, func(scanners *load) {
 		scanners.expect(false, north.testNode)
 		cutPower(north)
