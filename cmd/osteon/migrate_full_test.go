@@ -121,6 +121,8 @@ type migrationRun struct {
 	ring   *testRing
 	at     *testNode
 	source string
+	// listing is the extra patience for a listing, whose last queries find no new study.
+	listing time.Duration
 }
 
 // command runs a command of osteon migrate on the source.
@@ -144,7 +146,7 @@ func (m *migrationRun) must(name string, flags ...string) string {
 func (m *migrationRun) await(what string, ok func(migrate.Status) bool) (p migrate.Status) {
 	m.t.Helper()
 	began, furthest := time.Now(), int64(0)
-	for patience := newPatience(ringPatience); ; time.Sleep(250 * time.Millisecond) {
+	for patience := newPatience(ringPatience + m.listing); ; time.Sleep(250 * time.Millisecond) {
 		r := m.command("status", "--json")
 		p = migrate.Status{}
 		if r.code == exitOK && json.Unmarshal([]byte(r.out), &p) == nil && ok(p) {
@@ -152,10 +154,10 @@ func (m *migrationRun) await(what string, ok func(migrate.Status) bool) (p migra
 			return p
 		}
 		if done := p.Studies + p.Copied; done > furthest {
-			furthest, patience = done, newPatience(ringPatience)
+			furthest, patience = done, newPatience(ringPatience+m.listing)
 		}
 		if patience.over() {
-			m.t.Fatalf("%s: not so, and no progress for %s\n%s%s", what, ringPatience, r.out, r.err)
+			m.t.Fatalf("%s: not so, and no progress for %s\n%s%s", what, ringPatience+m.listing, r.out, r.err)
 		}
 	}
 }
@@ -245,9 +247,11 @@ func TestMigrationFromOrthanc(t *testing.T) {
 	old.start(r.nodes)
 	m := &migrationRun{t: t, ring: r, at: r.nodes[0], source: old.title}
 
+	began := time.Now()
 	if out := m.must("inventory"); !strings.Contains(out, fmt.Sprint(oldStudies)) || !strings.Contains(out, fmt.Sprint(len(all))) {
 		t.Errorf("the inventory does not count %d studies and %d instances:\n%s", oldStudies, len(all), out)
 	}
+	m.listing = 3 * time.Since(began)
 	m.notCopied(studies[oldStudies-1])
 
 	// Only with the whole list does the job copy the oldest studies last. It would not wait for a
