@@ -28,6 +28,7 @@ type Config struct {
 
 // membership is the part of a member.Member that lists the node's disks and speaks to the ring.
 type membership interface {
+	CaughtUp() bool
 	Dir() string
 	Jobs() *cluster.Jobs
 	Disks() []member.DiskEntry

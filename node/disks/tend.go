@@ -75,9 +75,11 @@ func (mg *Manager) Run(ctx context.Context) {
 		case <-mg.disksChanged:
 		case <-time.After(pause):
 		}
-		began := mg.env.Now()
+		began, wasCaughtUp := mg.env.Now(), mg.member.CaughtUp()
 		mg.member.Jobs().Report(ctx, "watch the disks", mg.tendDisks(ctx, mg.member.System(), place.DiskID{}))
-		pause = max(disksEvery, disksShare*mg.env.Now().Sub(began))
+		if pause = disksEvery; wasCaughtUp { // waiting for the first leader is no work to rest from
+			pause = max(pause, disksShare*mg.env.Now().Sub(began))
+		}
 	}
 }
 
