@@ -19,6 +19,7 @@ import (
 // A machine that is rolled back with its memory keeps its process, and the leader soon refills its
 // log. So a process also numbers its sightings for each other node, and raises the number only after
 // an answer. That node cannot remember a higher number unless the process has gone back in time.
+// A rollback that undoes no sighting is seen by the leader, before it refills the log.
 
 // instanceID names one start of a node.
 type instanceID [16]byte
@@ -83,6 +84,8 @@ type memory struct {
 	Term  uint64 `json:"term"`
 	// Round is the highest that the process has sent. It is not kept on disk.
 	Round uint64 `json:"round,omitempty"`
+	// WentBack says that the process has lost committed entries. It is not kept on disk.
+	WentBack bool `json:"went_back,omitempty"`
 	// Led says that the node that answers follows a leader, or leads.
 	Led bool `json:"led"`
 }
@@ -120,6 +123,8 @@ func (s sighting) doubt(m memory, end ring.End) string {
 		return fmt.Sprintf("the ring has seen start number %d of this node, but this directory has no record of it", m.Boot)
 	case m.process == s.sender() && m.Round > s.Round:
 		return fmt.Sprintf("the machine went back with its memory: it is at report %d, but had sent report %d", s.Round, m.Round)
+	case m.process == s.sender() && m.WentBack:
+		return "the machine went back with its memory: the leader found its log shorter than before"
 	case m.Index > end.Index:
 		return fmt.Sprintf("its log ends at entry %d, but this node had reached entry %d", end.Index, m.Index)
 	case m.Term > end.Term:
@@ -137,7 +142,7 @@ func (s sighting) take(m memory) memory {
 		m = memory{Known: true, Incarnation: s.Incarnation}
 	}
 	if m.process != s.sender() {
-		m.process, m.Round = s.sender(), 0
+		m.process, m.Round, m.WentBack = s.sender(), 0, false
 	}
 	m.Index, m.Term, m.Round = max(m.Index, s.Index), max(m.Term, s.Term), max(m.Round, s.Round)
 	return m

@@ -103,6 +103,7 @@ func (st *standing) met(from place.NodeID, s sighting) (memory, error) {
 	}
 	if r := st.ring.Load(); r != nil && before.Known {
 		before.Index = max(before.Index, r.Acknowledged(from, before.Incarnation))
+		before.WentBack = r.WentBack(from, before.Incarnation) || before.WentBack
 	}
 	after := s.take(before)
 	st.known[from] = after

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // A gated server is as if it were cut off: it gives no vote and takes no entry, raises no term, and takes part once released.
@@ -101,4 +103,41 @@ func TestAcknowledged(t *testing.T) {
 		}
 		closeAll(t, peers)
 	})
+}
+
+// The leader refills the log of a server that went back. It must first note what that has lost.
+func TestWentBack(t *testing.T) {
+	for _, wasLeader := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			peers := form(t, 3, nil)
+			p := leaderOf(t, peers...)
+			if !wasLeader {
+				p = others(peers, p)[0]
+			}
+			reported := func() (seen bool) {
+				until(t, "it has caught up", func() bool { return p.fsm.has("undone") == 1 })
+				time.Sleep(10 * time.Second)
+				for _, q := range peers {
+					seen = q.ring.WentBack(p.id, 1) || seen
+				}
+				return seen
+			}
+			old := p.fs.CrashClone(vfs.CrashCloneCfg{})
+			propose(t, p, "undone")
+			time.Sleep(time.Second)
+			p.crash(t)
+			leaderOf(t, others(peers, p)...)
+			p.fs = old
+			p.mustOpen(t)
+			if !reported() {
+				t.Errorf("nobody noticed the rollback; it led: %t", wasLeader)
+			}
+			p.crash(t)
+			p.mustOpen(t)
+			if reported() {
+				t.Error("a power cut counts as a rollback")
+			}
+			closeAll(t, peers)
+		})
+	}
 }

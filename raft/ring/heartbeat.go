@@ -31,10 +31,11 @@ func (w witness) Consumer() <-chan raft.RPC { return w.inbox.requests }
 func (witness) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // run passes on the transport's requests and the answered heartbeats until the inbox is closed.
-func (in *inbox) run(transport <-chan raft.RPC) {
+func (in *inbox) run(transport <-chan raft.RPC, hear func(raft.RPC)) {
 	for {
 		select {
 		case rpc := <-transport:
+			hear(rpc)
 			in.pass(rpc)
 		case rpc := <-in.answered:
 			in.pass(rpc)

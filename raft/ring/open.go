@@ -172,7 +172,7 @@ func (r *Ring) startLibrary() error {
 	events := make(chan raft.Observation, 64)
 	rf.RegisterObserver(raft.NewObserver(events, false, ofInterest))
 	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) { r.inbox.heartbeat(rf, rpc, r.cfg.Now()) })
-	r.wg.Go(func() { r.inbox.run(r.trans.Consumer()) }) // ends with r.ctx
+	r.wg.Go(func() { r.inbox.run(r.trans.Consumer(), r.acked.hear) }) // ends with r.ctx
 	r.cfg.Link.Handle(link.KindRaft, r.layer.serve)
 	r.cfg.Link.Handle(link.KindForward, r.serveForward)
 	r.cfg.Link.Handle(link.KindReadIndex, r.serveForward)

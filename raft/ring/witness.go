@@ -16,6 +16,38 @@ type acknowledged struct {
 	mu sync.Mutex
 
 	upTo map[raft.ServerID]uint64
+	// announced is the highest commit index that each leader has sent. Its log reached that far.
+	announced map[raft.ServerID]uint64
+	wentBack  sync.Map // of the servers that answered with a shorter log than they had
+}
+
+// hear notes how far the log of a request's sender goes.
+func (a *acknowledged) hear(rpc raft.RPC) {
+	q, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.announced == nil {
+		a.announced = map[raft.ServerID]uint64{}
+	}
+	id := raft.ServerID(q.ID)
+	a.announced[id] = max(a.announced[id], q.LeaderCommitIndex)
+}
+
+// had returns the last committed entry that a server is known to have had.
+func (a *acknowledged) had(id raft.ServerID) uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return max(a.upTo[id], a.announced[id])
+}
+
+// WentBack reports whether the server (node, incarnation) was seen without committed entries that
+// it once had, since the last call. Only a leader sees that.
+func (r *Ring) WentBack(node place.NodeID, incarnation uint64) bool {
+	_, seen := r.acked.wentBack.LoadAndDelete(serverID(node, incarnation))
+	return seen
 }
 
 // note takes an answer. Only what was committed when the question was asked counts: the rest may be taken back. A
@@ -62,7 +94,7 @@ func (w witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *r
 	rest, limit := *q, appendBytesMax
 	var over <-chan time.Time // nil unless the last attempt failed
 	for {
-		part := firstPart(rest, limit)
+		part, had := firstPart(rest, limit), w.acked.had(id)
 		*a = raft.AppendEntriesResponse{}
 		if err := w.NetworkTransport.AppendEntries(id, target, &part, a); err != nil {
 			if heartbeat {
@@ -80,6 +112,9 @@ func (w witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *r
 			return err
 		}
 		over = nil
+		if a.LastLog < had {
+			w.acked.wentBack.Store(id, true)
+		}
 		w.acked.note(id, &part, a.Success)
 		sent := len(part.Entries)
 		if !a.Success || sent == len(rest.Entries) {
