@@ -114,7 +114,7 @@ func openCopy(c *config.CopyConfig, env config.Env) (*bucket.Bucket, error) {
 func (n *Node) copyPolicy() offsite.Policy {
 	c := &n.cfg.Copy
 	return offsite.Policy{
-		To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate,
+		To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, LockFrom: n.member.Clocks().Machine, Rate: c.Rate,
 		Keys: func(ctx context.Context, until time.Time) (bool, error) {
 			return n.keys.CopyEscrow(ctx, n.copyTo, until)
 		},

@@ -27,6 +27,6 @@ func (n *Node) newBackups() *backup.Keeper {
 			}
 			return n.archive.Offsite().Tends(ctx)
 		},
-		Now: n.env.Now, Trusted: m.Clocks().Trusted, Log: n.env.Log,
+		Now: n.env.Now, Trusted: m.Clocks().Trusted, LockFrom: m.Clocks().Machine, Log: n.env.Log,
 	})
 }

@@ -36,6 +36,9 @@ type Policy struct {
 	Keep time.Duration
 	// Lock has the bucket refuse to delete a shard for that long, whoever asks; the nodes renew it while the ring has the shard.
 	Lock bool
+	// LockFrom is the machine's clock, from which a lock counts. S3 refuses a request that a wrong
+	// clock has signed, so no lock gets too long. nil means Config.Now.
+	LockFrom func() time.Time
 	// Keys puts the key table in escrow there, locked until a time; false when there is none. nil: never.
 	Keys func(ctx context.Context, until time.Time) (done bool, err error)
 	// KeysName is the object that Keys writes. If it is set, a deleted or overwritten object is
@@ -424,6 +427,9 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 func (c *Copier) lockedUntil(now time.Time) time.Time {
 	if !c.policy.Lock {
 		return time.Time{}
+	}
+	if c.policy.LockFrom != nil {
+		now = c.policy.LockFrom()
 	}
 	return now.Add(c.policy.Keep)
 }

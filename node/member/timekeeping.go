@@ -3,6 +3,7 @@ package member
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
+	"osteon/raft/setting"
 )
 
 // This file connects the node's clock.Clock to the other nodes, the disk and the catalog.
@@ -48,6 +50,9 @@ func (cl *Clocks) State() clock.State { return cl.clock.State() }
 
 // Trusted returns a time that has certainly come, even if all clocks have jumped.
 func (cl *Clocks) Trusted() time.Time { return cl.clock.Trusted() }
+
+// Machine returns the time of the machine's own clock.
+func (cl *Clocks) Machine() time.Time { return cl.clock.Machine() }
 
 // logTime dates a log entry. The machine's clock counts only after a comparison with the others.
 func (cl *Clocks) logTime() time.Time {
@@ -250,6 +255,7 @@ func (cl *Clocks) recoverRingTime(ctx context.Context) error {
 		return nil
 	}
 	var to time.Time
+	var unchanged error
 	if cl.RingAhead(ctx) > 0 {
 		readings, err := cl.compare(ctx)
 		if to = cl.clock.Now(); err != nil || !cl.State().IsSettled {
@@ -260,10 +266,35 @@ func (cl *Clocks) recoverRingTime(ctx context.Context) error {
 				return errUnsettled{}
 			}
 		}
+		unchanged = cl.redateSettings(ctx, to.UTC())
 	}
 	back, err := catalog.RecoverTime(ctx, m.cat, m.System(), to)
 	if back > 0 {
 		m.env.Log.Warn("ring time was ahead and is set back; what had a later date now has the present time", "by", back.Round(time.Second))
+	}
+	return errors.Join(err, unchanged)
+}
+
+// redateSettings corrects the dates that the catalog cannot read. A later cutoff would refuse all
+// new access tokens, and a later end of a rotation would keep the replaced keys.
+func (cl *Clocks) redateSettings(ctx context.Context, to time.Time) error {
+	m := cl.m
+	change := func(put catalog.PutSetting, was []byte) error {
+		return m.Do(ctx, m.System(), catalog.ChangeSetting{PutSetting: put, Was: sha256.Sum256(was)})
+	}
+	cutoffs, err := setting.SessionCutoff.All(ctx, m.cat)
+	for _, e := range cutoffs {
+		if cutoff, bad := e.Value(); bad == nil && cutoff.At.Sub(to) > catalog.TimeAheadMax {
+			cutoff.At = to
+			err = errors.Join(err, change(e.Put(cutoff), e.Stored))
+		}
+	}
+	stored, _ := m.cat.Setting(setting.LastRotation.Name()) // most rings have none
+	if r, bad := setting.LastRotation.Decode(stored); bad == nil && r.Ended.After(to) {
+		if r.Ended = to; r.Began.After(to) {
+			r.Began = to
+		}
+		err = errors.Join(err, change(setting.LastRotation.Put(r), stored))
 	}
 	return err
 }

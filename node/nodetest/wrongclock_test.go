@@ -220,3 +220,22 @@ func TestGoldenClockFile(t *testing.T) {
 		}
 	})
 }
+
+func TestARotationInTheFutureIsSetBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newScenario(t, 72, 1, 1, nil)
+		a := s.node("a1")
+		a.Clock.Set(72 * time.Hour)
+		if err := a.Node().Keys().Rotate(t.Context(), personPrincipal, "test"); err != nil {
+			t.Fatal(err)
+		}
+		s.ring.Await("the rotation ends", func() bool { return sure(a.Node().Keys().Rotation(t.Context())).Done })
+		a.Clock.Set(0)
+		time.Sleep(2 * time.Minute)
+		cutoff := sure(setting.SessionCutoff.Key("*").Get(a.Node().Catalog()))
+		if r := sure(a.Node().Keys().Rotation(t.Context())); r.Ended.After(time.Now()) || cutoff.At.After(time.Now()) {
+			t.Errorf("at %s, the rotation ends %s, and access tokens count from %s", time.Now(), r.Ended, cutoff.At)
+		}
+	})
+}

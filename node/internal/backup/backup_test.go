@@ -62,7 +62,8 @@ func newSite(t *testing.T) *site {
 			return err
 		},
 		Copy: Folder(fs, "/copy"), Tends: func(context.Context) (bool, error) { return true, nil },
-		Now: func() time.Time { return s.now }, Trusted: func() time.Time { return s.now.Add(-s.jump) }, Log: slog.New(slog.DiscardHandler),
+		LockFrom: func() time.Time { return s.now },
+		Now:      func() time.Time { return s.now }, Trusted: func() time.Time { return s.now.Add(-s.jump) }, Log: slog.New(slog.DiscardHandler),
 	})
 	t.Cleanup(func() { s.cfg.Catalog.Close() })
 	s.do(setting.Edition.Put(catalog.EditionBackup))

@@ -62,7 +62,7 @@ func (c *chain) with(ctx context.Context, f func() error) error {
 func (c *chain) put(ctx context.Context, name string, b []byte) error {
 	var until time.Time
 	if c.lockFor > 0 {
-		until = c.cfg.Now().Add(c.lockFor)
+		until = c.cfg.LockFrom().Add(c.lockFor)
 	}
 	return c.in.Put(ctx, name, int64(len(b)), bytes.NewReader(b), until)
 }

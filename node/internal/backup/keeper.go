@@ -46,7 +46,9 @@ type Config struct {
 	Copy    *bucket.Bucket
 	Tends   func(context.Context) (bool, error)
 	LockFor time.Duration
-	Shards  Rewritten
+	// LockFrom is the clock from which locks count; see offsite.Policy.
+	LockFrom func() time.Time
+	Shards   Rewritten
 
 	// Now dates the steps. Trusted is a time that has certainly come, and decides what is removed.
 	Now, Trusted func() time.Time

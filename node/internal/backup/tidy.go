@@ -140,7 +140,7 @@ func (c *chain) relock(ctx context.Context, g *generation) error {
 		if i := slices.Index(g.keys, f.Name); i >= 0 && i < len(g.keys)-1 || strings.HasPrefix(c.relockedUpTo, g.name) && f.Name <= c.relockedUpTo {
 			continue
 		}
-		if err := errors.Join(c.in.RetainVersion(ctx, f, c.cfg.Now().Add(c.lockFor)), c.keepUp(ctx)); err != nil {
+		if err := errors.Join(c.in.RetainVersion(ctx, f, c.cfg.LockFrom().Add(c.lockFor)), c.keepUp(ctx)); err != nil {
 			return err
 		}
 		c.relockedUpTo = f.Name
