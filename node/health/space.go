@@ -44,7 +44,7 @@ func (rep *Reporter) examineFailedDisks(note noting, rebuilt func(place.DiskID) 
 	for _, e := range rep.member.Disks() {
 		remedy := "Find the drive with osteon disk list. Mount a replacement and run osteon disk add, or run osteon disk retire to go on without it."
 		if e.Gone {
-			remedy = "Mount the disk for writing, and the node uses it again. If it is dead, replace it and run osteon disk add, or run osteon disk retire."
+			remedy = "Mount the disk for writing, and the node uses it again. Unmount a read-only disk first: the service does not see a remount. If it is dead, replace it and run osteon disk add, or run osteon disk retire."
 		}
 		if e.Failed != "" && e.Failed != disks.CalledLost && !e.Retired {
 			note("disk "+e.Path, worse(true, rebuilt == nil || !rebuilt(e.Disk)), remedy, "the disk has failed and is not used: %s", e.Failed)
