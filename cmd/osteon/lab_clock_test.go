@@ -44,10 +44,16 @@ func (g *guest) undo(corrections ...admin.Correction) {
 	}
 }
 
-// One clock is years ahead for half a minute. The ring names the node, and keeps its own time.
+// All clocks are years ahead, and then one for half a minute. The ring says so, and keeps its time.
 func labClock(l *lab, north, south, _ *guest) {
 	ctx := l.t.Context()
 	north.run("osteon retention set general --years 10")
+	l.each(func(g *guest) { g.setClock(labClockJump) })
+	together := north.correctNewStudy()
+	north.await("osteon status --json | grep 'clock jump'")
+	l.each(func(g *guest) { g.setClock(0) })
+	north.await("osteon status --json | tee /run/said; grep -q leader /run/said; ! grep -i clock /run/said")
+
 	south.setClock(labClockJump)
 	back := time.After(30 * time.Second)
 	during := south.correctNewStudy()
@@ -66,14 +72,14 @@ func labClock(l *lab, north, south, _ *guest) {
 	if links, err := north.admin().Shares(ctx, shared.study); len(links) != 1 || links[0].State != share.Suspended {
 		l.t.Errorf("got %+v and %v, want the link suspended, because its study has another patient's series", links, err)
 	}
-	north.undo(move, during)
+	north.undo(move, during, together)
 
 	rules, err := north.admin().Retention(ctx)
 	l.check(err)
 	for years, want := range map[int]bool{5: false, 12: true} {
 		due, err := north.admin().ExpiredBy(ctx, rules, time.Now().AddDate(years, 0, 0))
 		l.check(err)
-		for _, study := range []string{during.Study, shared.study} {
+		for _, study := range []string{together.Study, during.Study, shared.study} {
 			if slices.ContainsFunc(due, func(e curate.Expired) bool { return e.Study == study }) != want {
 				l.t.Errorf("study %s expires within %d years: got %t, want %t", study, years, !want, want)
 			}

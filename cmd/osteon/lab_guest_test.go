@@ -220,6 +220,24 @@ func (g *guest) reboot() {
 	g.lab.awaitReady(g.testNode)
 }
 
+// examineSilent shows after a failure whether a guest's kernel hangs, or its node. The kernel lists
+// its tasks without the help of any process, and the node prints its goroutines to the guest's log.
+func (l *lab) examineSilent() {
+	if !l.t.Failed() {
+		return
+	}
+	for _, g := range l.guests {
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		_, err := g.admin().Status(ctx)
+		if cancel(); err == nil {
+			continue
+		}
+		l.local("for s in %s/*/mconsole; do timeout 20 uml_mconsole $s sysrq t || :; done >>%[1]s.log 2>&1", g.Dir)
+		said, err := g.try("ps -eLo pid,stat,time,wchan:20,comm; pkill -QUIT -x osteon; sleep 5")
+		l.t.Logf("%s is silent: %v\n%s", g.ID, err, said)
+	}
+}
+
 // setClock steps the guest's clock to the real time plus an offset.
 func (g *guest) setClock(offset time.Duration) {
 	g.run("date -s %s", time.Now().Add(offset).Format(time.RFC3339Nano))

@@ -51,7 +51,8 @@ func (g *guest) wantNoDiskFailure() func() {
 }
 
 // A disk at the path of the help's example still takes shards after a reboot.
-func labDiskElsewhere(_ *lab, _, south, _ *guest) {
+func labDiskElsewhere(_ *lab, north, south, _ *guest) {
+	north.wantDiskUsed("/srv/early")
 	defer south.wantNoDiskFailure()()
 	south.addDisk("disk2", "/srv/disk2")
 	south.wantDiskUsed("/srv/disk2")
@@ -113,9 +114,6 @@ func (g *guest) rollBack() {
 	l.storeSealed(g)
 	lost := g.run("%s | grep -vxF '%s'", listShards, old)
 	l.store(g)
-	if g.isEmulated {
-		time.Sleep(20 * time.Second) // a running node misses a rollback that undoes under two of its reports
-	}
 	cutPower(g)
 	restore()
 	log := g.watchLog()

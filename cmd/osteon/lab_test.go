@@ -66,6 +66,7 @@ func TestLab(t *testing.T) {
 			l.t = t
 			l.lan.report(t)
 			defer func() { // the story goes on after a failure that leaves the ring whole
+				defer l.examineSilent()
 				l.awaitWhole()
 				isWhole = !t.Skipped()
 			}()
@@ -114,6 +115,7 @@ func (l *lab) install(file string) {
 		g.run("%s --name %s", join.Line, g.ID)
 	}
 	l.each(func(g *guest) { g.addDisk("disk1", labDisk1) })
+	first.addDisk("disk2", "/srv/early") // the old unit makes it read-only at the next start
 	first.run("for ae in TEST DCMTK; do osteon ae add $ae --from %s; done", l.desk.address)
 	l.awaitWhole()
 	l.storeSealed(first)
@@ -139,7 +141,9 @@ func (l *lab) awaitWhole() {
 	l.t.Helper()
 	for _, n := range l.nodes {
 		l.until(n.ID+" sees a whole ring", func() (any, bool) {
-			s, err := n.admin().Status(l.t.Context())
+			ctx, cancel := context.WithTimeout(l.t.Context(), patienceStep)
+			defer cancel()
+			s, err := n.admin().Status(ctx)
 			voters := slices.DeleteFunc(slices.Clone(s.Nodes), func(m health.NodeStatus) bool { return !m.Live || !m.Voter })
 			return []any{s.NotReady, s.Nodes, err}, s.Ready && len(voters) == len(l.nodes)
 		})
