@@ -232,7 +232,7 @@ func (l *lab) examineSilent() {
 		if cancel(); err == nil {
 			continue
 		}
-		l.local("for s in %s/*/mconsole; do timeout 20 uml_mconsole $s sysrq t || :; done >>%[1]s.log 2>&1", g.Dir)
+		l.local("for s in %s/*/mconsole; do for key in 8 t; do timeout 20 uml_mconsole $s sysrq $key || :; done; done >>%[1]s.log 2>&1", g.Dir)
 		said, err := g.try("ps -eLo pid,stat,time,wchan:20,comm; pkill -QUIT -x osteon; sleep 5")
 		l.t.Logf("%s is silent: %v\n%s", g.ID, err, said)
 	}

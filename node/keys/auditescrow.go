@@ -224,7 +224,7 @@ func (k *Keeper) copyAuditFile(ctx context.Context, to *bucket.Bucket, name stri
 	if err != nil {
 		return err
 	}
-	now := k.env.Now()
+	now := k.m.Clocks().Machine() // locks count from it
 	if value, ok := k.auditCopied.Load(name); ok {
 		last := value.(auditCopy)
 		age := now.Sub(last.at)
@@ -253,6 +253,6 @@ func (k *Keeper) hasCopyOf(ctx context.Context, to *bucket.Bucket, name string, 
 		return locked, err == nil && have == size
 	}
 	locked, err := to.Locked(ctx, name)
-	now := k.env.Now()
+	now := k.m.Clocks().Machine()
 	return locked, err == nil && locked.Sub(now) > until.Sub(now)/2
 }

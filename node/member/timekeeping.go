@@ -255,7 +255,6 @@ func (cl *Clocks) recoverRingTime(ctx context.Context) error {
 		return nil
 	}
 	var to time.Time
-	var unchanged error
 	if cl.RingAhead(ctx) > 0 {
 		readings, err := cl.compare(ctx)
 		if to = cl.clock.Now(); err != nil || !cl.State().IsSettled {
@@ -266,17 +265,20 @@ func (cl *Clocks) recoverRingTime(ctx context.Context) error {
 				return errUnsettled{}
 			}
 		}
-		unchanged = cl.redateSettings(ctx, to.UTC())
 	}
 	back, err := catalog.RecoverTime(ctx, m.cat, m.System(), to)
 	if back > 0 {
 		m.env.Log.Warn("ring time was ahead and is set back; what had a later date now has the present time", "by", back.Round(time.Second))
 	}
-	return errors.Join(err, unchanged)
+	if err != nil || !cl.State().IsSettled {
+		return err
+	}
+	return cl.redateSettings(ctx, cl.clock.Now().UTC())
 }
 
 // redateSettings corrects the dates that the catalog cannot read. A later cutoff would refuse all
 // new access tokens, and a later end of a rotation would keep the replaced keys.
+// A retired CA keeps its date, because audit logs have its signatures from that time.
 func (cl *Clocks) redateSettings(ctx context.Context, to time.Time) error {
 	m := cl.m
 	change := func(put catalog.PutSetting, was []byte) error {
@@ -284,13 +286,13 @@ func (cl *Clocks) redateSettings(ctx context.Context, to time.Time) error {
 	}
 	cutoffs, err := setting.SessionCutoff.All(ctx, m.cat)
 	for _, e := range cutoffs {
-		if cutoff, bad := e.Value(); bad == nil && cutoff.At.Sub(to) > catalog.TimeAheadMax {
+		if cutoff, bad := e.Value(); bad == nil && cutoff.At.Sub(to) > clock.Slack {
 			cutoff.At = to
 			err = errors.Join(err, change(e.Put(cutoff), e.Stored))
 		}
 	}
 	stored, _ := m.cat.Setting(setting.LastRotation.Name()) // most rings have none
-	if r, bad := setting.LastRotation.Decode(stored); bad == nil && r.Ended.After(to) {
+	if r, bad := setting.LastRotation.Decode(stored); bad == nil && r.Ended.Sub(to) > clock.Slack {
 		if r.Ended = to; r.Began.After(to) {
 			r.Began = to
 		}
