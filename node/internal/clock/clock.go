@@ -198,6 +198,9 @@ func (c *Clock) change(edit func(s *state, uptime time.Duration)) (*state, sampl
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, r := *c.state.Load(), c.sample()
+	if (r.own - s.own).Abs() > Slack { // the others may have stepped too, so only new readings count
+		s.peers = slices.Repeat([]time.Duration{s.most}, len(s.peers))
+	}
 	s.own = r.own
 	edit(&s, r.uptime)
 	s.decide(r.uptime)

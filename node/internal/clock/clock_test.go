@@ -169,3 +169,14 @@ func TestAClockBeyondTheRangeOfMonotonicTimes(t *testing.T) {
 		t.Errorf("got %+v", c.State())
 	}
 }
+
+// The other clock may be right again, so its last reading must not make a majority with a step.
+func TestAStepWaitsForNewReadings(t *testing.T) {
+	r := newRing(t, 3)
+	r.wrong[1] = 20 * day
+	r.pass(time.Second)
+	r.wrong[0], r.wrong[1] = 2*time.Hour, 0
+	if off := r.clocks[0].Now().Round(0).Sub(r.right); off.Abs() > time.Second {
+		t.Errorf("the node's time is off by %s", off)
+	}
+}
