@@ -214,7 +214,7 @@ func (s *state) bringInLine(r *CorrectionRecord) error {
 				return err
 			}
 		} else if r.Kind == MergePatient {
-			if err := s.screenUnmerged(studies); err != nil {
+			if err := s.screenUnmerged(r, studies); err != nil {
 				return err
 			}
 		}

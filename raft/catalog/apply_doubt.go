@@ -100,20 +100,25 @@ func (s *state) screen(study *studyRow) error {
 }
 
 // screenUnmerged doubts the studies that describe the survivor of a merge, if its undoing would give
-// them another person's corrections.
-func (s *state) screenUnmerged(studies []*studyRow) error {
-	able, err := s.reached(EditionIdentity)
+// them another person's corrections. From EditionTime on, it also brings back the doubts that ended
+// under the merge, because an erasure does not wait for the background check.
+func (s *state) screenUnmerged(merge *CorrectionRecord, studies []*studyRow) error {
+	able, err1 := s.reached(EditionIdentity)
+	reopens, err2 := s.reached(EditionTime)
 	for i := 0; able && i < len(studies); i++ {
 		study := studies[i]
 		c, err := s.rulings().claim(study)
 		if err != nil {
 			return s.fault(err)
 		}
-		if c.Patient != study.patient && c.Doubt.Kind == 0 && c.own.alike(likenessOf(study.names, study.patientSet)) && !c.own.alike(c.filed) {
+		survivor := likenessOf(study.names, study.patientSet)
+		isRenamed := c.own.alike(survivor) && !c.own.alike(c.filed)
+		wasCleared := reopens && s.mayFollow(c.Doubt.At, merge.At) && !c.own.contradicts(survivor)
+		if c.Patient != study.patient && c.Doubt.Kind == 0 && (isRenamed || wasCleared) {
 			s.putDoubt(Doubt{Study: study.uid, Move: c.Doubt.Move, Kind: QCIdentity, Of: c.Patient})
 		}
 	}
-	return err
+	return firstError(err1, err2)
 }
 
 // contradictsOthers compares a study with the accepted studies of its patient.

@@ -114,6 +114,27 @@ func TestAnUnmergeDoesNotRenameTheSurvivorsStudy(t *testing.T) {
 	w.want(his, "G", sam.Name, 1)
 }
 
+func TestAnUnmergeBringsBackADoubtBeforeAnErasure(t *testing.T) {
+	// Edition 6 must apply the log as release 6a289a5 does.
+	for edition, erased := range map[string]int{"6": 2, "7": 1} {
+		w := newWard(t, edition)
+		w.store(ct(1, 1, 1), "G", nina)
+		his := w.store(ct(2, 1, 1), "G", sam)
+		r := toErase(1, ct(1, 1, 1), ct(2, 1, 1))
+		r.Patient = PatientKey{ID: "G"}
+		w.do(PutRequest{r})
+		w.do(decision(1, Correction{Kind: MergePatient, Patient: r.Patient, To: PatientKey{ID: "H"}, PatientAttributes: w.set(sam)}))
+		w.do(Doubt{Study: his}) // the background check finds that it fits the survivor
+		w.undo(1)
+		if done := w.carryOut(r); len(done.Erased) != erased {
+			t.Errorf("edition %s: the erasure is %+v, want %d erased", edition, done, erased)
+		}
+		if edition == "7" {
+			w.want(his, "G", sam.Name, 1)
+		}
+	}
+}
+
 func TestOneAnswerSettlesTheStrayInstancesOfAPatient(t *testing.T) {
 	for _, id := range []string{"100", "200"} {
 		w := newWard(t, "6")
