@@ -19,6 +19,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/erasure/room"
 	"osteon/erasure/shard"
 	"osteon/raft/vault"
 )
@@ -52,6 +53,7 @@ type Disk struct {
 type DiskStatus struct {
 	ID          place.DiskID
 	Free, Total int64 // bytes; 0 when the file system does not say
+	Room        int64 // for new shards, as room.Disk.ForShards gives it
 	Errors      int64 // of the device, since the disk was opened
 	Failed      error // what ended its use; nil: it is in use
 }
@@ -68,6 +70,9 @@ type disk struct {
 	failed func(place.DiskID, error)
 
 	buffers sync.Pool // *[]byte of a boundedFile
+
+	journal *journal.Journal // nil unless it is the first disk
+	claimed atomic.Int64     // by the shards that are being rebuilt
 
 	space  space
 	errors atomic.Int64
@@ -200,7 +205,7 @@ func (d *disk) room(now time.Time) error {
 	d.space.asked, d.space.err = now, nil
 	free, total, err := d.free()
 	if err == nil && !plant.Is(plant.FullDiskIgnored) && BelowReserve(free, total) {
-		d.space.err = fmt.Errorf("%w: less than %d %% of the disk is free", journal.ErrFull, freeReservePercent)
+		d.space.err = fmt.Errorf("%w: less than %d %% of the disk is free", journal.ErrFull, room.CatalogPercent)
 	}
 	return d.space.err
 }
@@ -369,9 +374,8 @@ func (s *Store) Disks() (list []DiskStatus) {
 	for _, d := range s.all() {
 		one := DiskStatus{ID: d.id, Errors: d.errors.Load()}
 		if d.usable() == nil {
-			if free, total, err := d.free(); err == nil {
-				one.Free, one.Total = free, total
-			}
+			m := d.measure()
+			one.Free, one.Total, one.Room = m.Free, m.Total, m.ForShards()
 		}
 		if fault := d.fault.Load(); fault != nil {
 			one.Failed = *fault

@@ -4,13 +4,12 @@ import (
 	"time"
 
 	"osteon/erasure/journal"
+	"osteon/erasure/room"
 )
 
 const (
-	// hotPercent is how much of the disk hot copies take by default, hotFreePercent what must be free beside them: twice the reserve below which no
-	// instance is taken, so that they never cost a store.
-	hotPercent     = 20
-	hotFreePercent = 2 * freeReservePercent
+	// hotPercent is how much of the disk hot copies take by default.
+	hotPercent = 20
 	// hotInstancesDefault bounds the index in memory, some 80 bytes each, and the time of a start.
 	hotInstancesDefault = 200_000
 	hotAgeDefault       = 90 * 24 * time.Hour
@@ -29,7 +28,7 @@ func (s *Store) HotAllowed() int64 {
 	case allowed == 0:
 		allowed = hotBytesUnknown
 	}
-	if lacking := total/100*hotFreePercent - free; known && lacking > 0 {
+	if lacking := total/100*room.HotPercent - free; known && lacking > 0 {
 		allowed = max(0, min(allowed, s.journal.Stats().HotBytes-lacking))
 	}
 	return allowed

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/erasure/journal"
+	"osteon/erasure/room"
 )
 
 // ownCopy is an object on its way into this node's own journal. A goroutine of its own writes to the disk,
@@ -197,5 +198,5 @@ func (s *Store) Ready() error {
 	return s.home().room(s.cfg.Now())
 }
 
-// BelowReserve reports whether a disk has too few bytes free to take instances, or shards that move.
-func BelowReserve(free, total int64) bool { return total > 0 && free < total/100*freeReservePercent }
+// BelowReserve reports whether a disk has too few bytes free to take instances.
+func BelowReserve(free, total int64) bool { return !room.Disk{Free: free, Total: total}.TakesImages() }

@@ -27,6 +27,8 @@ type RebuildSpec struct {
 	// Generation of the placement that the shard is held for: that of Pack for a shard that stays at this node, so that readers who have
 	// not heard of the move are served too, the next one for a shard that moves here.
 	Generation uint64
+	// Leave is the room for new packs that the node must keep, in bytes.
+	Leave int64
 	// Pace is called before each n bytes of the shard are fetched and holds the work back; nil: nothing does.
 	Pace func(ctx context.Context, n int) error
 }
@@ -39,7 +41,7 @@ var ErrBeingMade = errors.New("the shard is being written already")
 // and held against the root. A damaged file of the shard serves readers meanwhile and lends its good blocks.
 //
 // It holds a few MiB however long the shard is. The catalog hears nothing of it: the caller records the move, or removes the shard again.
-// Errors: journal.ErrFull while the disk is below its reserve and the shard is not here yet, ErrTooFewShards, shard.ErrRoot when what the others decode to is not what was sealed, ErrBeingMade, those of the disk.
+// Errors: journal.ErrFull if the shard is not here yet and would take the room of new images, ErrTooFewShards, shard.ErrRoot when what the others decode to is not what was sealed, ErrBeingMade, those of the disk.
 func (s *Store) Rebuild(ctx context.Context, spec RebuildSpec) error {
 	if err := s.rebuild(ctx, spec, s.write); err != nil {
 		return fmt.Errorf("rebuild shard %d of pack %s: %w", spec.Index, spec.Pack.Pack, err)
@@ -101,6 +103,11 @@ func (s *Store) rebuild(ctx context.Context, spec RebuildSpec, write func(contex
 
 // write makes the shard's file; own are those that other disks have, and a damaged one in its place.
 func (s *Store) write(ctx context.Context, spec RebuildSpec, d *disk, h shard.Header, own []*heldShard) error {
+	release, err := d.claim(h.StreamBytes/int64(h.Geometry.K), spec.Leave, s.all())
+	if err != nil {
+		return err
+	}
+	defer release()
 	w, err := d.replace(h, spec.Root)
 	if err != nil {
 		return err

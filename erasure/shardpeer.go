@@ -69,6 +69,9 @@ func (s *Store) newLocalSink(id place.DiskID, h shard.Header, generation uint64)
 	if err != nil {
 		return nil, err
 	}
+	if d.journal != nil && d.measure().ForShards() == place.NoRoom {
+		return nil, errNoRoom
+	}
 	at := shardAddress{pack: h.Pack, encode: h.Encode, index: h.Index} // of any generation
 	if !s.make(at, true) {
 		return nil, ErrBeingMade

@@ -173,10 +173,13 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Topology == nil || cfg.Now == nil || cfg.Rand == nil {
 		return nil, errors.New("open store: Topology, Now and Rand are required")
 	}
+	if cfg.Free == nil {
+		cfg.Free = func() (int64, int64, error) { return diskUsage(cfg.FS, cfg.Dir) }
+	}
 	j, err := journal.Open(journal.Config{
 		FS: cfg.FS, Dir: cfg.FS.PathJoin(cfg.Dir, "journal"), Ring: cfg.Ring, Disk: cfg.Disk, Vault: cfg.Vault, Destroyed: cfg.Destroyed,
 		Rand: cfg.Rand, Log: cfg.Log, Now: cfg.Now,
-		SegmentBytes: cfg.Journal.SegmentBytes, HotBytes: cfg.Journal.HotBytes,
+		SegmentBytes: segmentBytes(cfg), HotBytes: cfg.Journal.HotBytes,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
@@ -192,11 +195,8 @@ func Open(cfg Config) (*Store, error) {
 		sites:    distances{to: map[place.SiteID]distance{}},
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background()) // a store is opened before Serve's context is
-	if s.cfg.Free == nil {
-		s.cfg.Free = func() (int64, int64, error) { return diskUsage(cfg.FS, cfg.Dir) }
-	}
 	first := &disk{
-		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps,
+		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps, journal: j,
 		free: func() (int64, int64, error) { return s.cfg.Free() },
 	}
 	s.disks.Store(&[]*disk{first})

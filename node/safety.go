@@ -50,6 +50,5 @@ func (n *Node) openSafety() {
 		Member: n.member, Assessor: n.assessor, Grace: time.Duration(n.cfg.Repair.Grace),
 		CompareSoon: func() { n.archive.Scrubber().CompareSoon() },
 		ScrubNow:    func() { n.archive.Scrubber().ScrubNow() },
-		HotBytes:    func() int64 { return n.archive.Warmer().Status().Bytes },
 	})
 }

@@ -184,6 +184,7 @@ var rooms = map[string]int{
 	"dicomsvc/dul":     1,
 	"raft/link":        1,
 	"erasure/bucket":   1,
+	"erasure/room":     1,
 	"erasure/compress": 1,
 	"raft/vault":       1,
 	"raft/engine":      1,

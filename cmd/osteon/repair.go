@@ -68,6 +68,7 @@ func repairLine(s repair.Status) string {
 	add(s.Urgent, "%d packs would not survive the loss of one more node", s.Urgent)
 	add(s.Shards, "%d shards (%s) must be rebuilt on other nodes", s.Shards, term.Bytes(s.Bytes))
 	add(s.Stuck, "%d of them have no node to go to: add one", s.Stuck)
+	add(s.NoRoom, "%d shards wait for %s more disk space, because the free space is kept for new images", s.NoRoom, term.Bytes(s.NoRoomBytes))
 	add(s.Resting, "%d shards are at nodes that may come back", s.Resting)
 	if len(parts) == 0 {
 		parts = append(parts, "every shard is in its place")

@@ -52,6 +52,7 @@ type View struct {
 	barrier
 	cfg     Config
 	records *record.Store
+	demand  *measuredDemand
 }
 
 // barrier lets View embed a Barrier without exporting the field.
@@ -62,7 +63,7 @@ func New(cfg Config) *View {
 	if cfg.Jobs == nil {
 		cfg.Jobs = NewJobs(cfg.Self.String(), cfg.Now, nil)
 	}
-	v := &View{barrier: cfg.Barrier, cfg: cfg}
+	v := &View{barrier: cfg.Barrier, cfg: cfg, demand: new(measuredDemand)}
 	v.records = record.NewStore(record.Config{Catalog: cfg.Catalog, Ring: v, Issuer: cfg.Issuer, Now: orStill(cfg.Now)})
 	return v
 }

@@ -153,7 +153,7 @@ func (r *Repairer) levelDisks(ctx context.Context, v *ringView, held map[place.D
 // lighter returns the move of shard i to a node, if that has none of the pack's and the pack survives as much with it there.
 func (v *ringView) lighter(p *catalog.Pack, i int, to place.NodeID) []place.Move {
 	n := v.by[to]
-	if place.Held(p.Placement, to) > 0 {
+	if place.Held(p.Placement, to) > 0 || !v.reserve.Allows(n, shardBytes(p)) {
 		return nil
 	}
 	after := slices.Clone(p.Placement)

@@ -191,7 +191,7 @@ func (r *Repairer) run(ctx context.Context, job repairJob) {
 	if r.retries.waits(name, r.cfg.Now()) {
 		return
 	}
-	v := r.view()
+	v := r.budgeted(ctx)
 	plan := r.plan(p, &v)
 	if !job.from.IsZero() && len(plan.moves) == 0 && p.Placement[job.index].Node == job.from {
 		plan.moves = v.lighter(p, job.index, r.self)
@@ -207,7 +207,7 @@ func (r *Repairer) run(ctx context.Context, job repairJob) {
 		}
 		if back != nil {
 			plan.moves = []place.Move{*back}
-		} else if m, ok := place.Better(p.Geometry, p.Placement, v.nodes, want, p.ID[:]); ok {
+		} else if m, ok := place.Better(p.Geometry, p.Placement, v.takers(p), want, p.ID[:]); ok {
 			plan.moves = []place.Move{m}
 		}
 	}
@@ -215,8 +215,11 @@ func (r *Repairer) run(ctx context.Context, job repairJob) {
 	if at < 0 {
 		return
 	}
-	began := r.cfg.Now()
-	err = r.move(ctx, p, plan.moves[at], boostOf(&plan))
+	began, leave := r.cfg.Now(), v.reserve[r.self]
+	if !job.disk.IsZero() { // the node's room stays the same
+		leave = 0
+	}
+	err = r.move(ctx, p, plan.moves[at], boostOf(&plan), leave)
 	r.retries.note(name, r.cfg.Now(), err)
 	switch {
 	case ctx.Err() != nil:
@@ -253,7 +256,7 @@ func boostOf(p *packPlan) int64 {
 }
 
 // move makes a shard here and tells the ring.
-func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boost int64) error {
+func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boost, leave int64) error {
 	was := p.Placement[m.Index]
 	stays := was.Node == m.To.Node // and goes to another disk
 	mine := stray{pack: p.ID, generation: p.Generation + 1}
@@ -265,7 +268,7 @@ func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boos
 		return err
 	}
 	err = r.cfg.Store.Rebuild(ctx, erasure.RebuildSpec{
-		Pack: retrieve.ShardsOf(p), Index: m.Index, Root: p.Roots[m.Index], Disk: m.To.Disk, Generation: mine.generation,
+		Pack: retrieve.ShardsOf(p), Index: m.Index, Root: p.Roots[m.Index], Disk: m.To.Disk, Generation: mine.generation, Leave: leave,
 		Pace: func(ctx context.Context, n int) error { return r.pace.wait(ctx, n, boost) },
 	})
 	if errors.Is(err, erasure.ErrBeingMade) {

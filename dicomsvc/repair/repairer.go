@@ -51,8 +51,12 @@ type Status struct {
 	MostBytes int64     `json:"most_bytes,omitempty"`
 	// Resting shards are at nodes that are away and may come back.
 	Resting int `json:"resting"`
-	// Stuck shards have no node that could take them: there are too few.
+	// Stuck shards have no node that could take them: there are too few, or they lack room.
 	Stuck int `json:"stuck"`
+	// NoRoom shards wait because the nodes keep their free space for new images. NoRoomBytes is
+	// their size. Those that are lost or must leave a node count as Stuck too.
+	NoRoom      int   `json:"no_room,omitempty"`
+	NoRoomBytes int64 `json:"no_room_bytes,omitempty"`
 	// Unmendable shards are to be made at this node, which found too little of the others that is good and within reach. It tries again.
 	Unmendable      int   `json:"unmendable,omitempty"`
 	UnmendableBytes int64 `json:"unmendable_bytes,omitempty"`

@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc/seal"
 	"osteon/erasure"
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
@@ -33,6 +34,7 @@ func newSurveyed(t *testing.T) *surveyed {
 	s := &surveyed{t: t, ring: ringOf(6, 6, 6)}
 	s.Repairer = repairerOf(func() time.Time { return time.Unix(1e9, 0) },
 		func() []place.Node { return s.ring }, func() place.Survive { return place.SurviveSite })
+	s.cfg.Ring = cluster.New(cluster.Config{Catalog: cat, Topology: s.cfg.Ring.Nodes, Survive: s.cfg.Ring.Survive, Now: s.cfg.Now})
 	s.cfg.Catalog, s.self = cat, s.ring[1].ID
 	s.apply(catalog.PutSetting{Key: catalog.SettingEdition, Value: fmt.Append(nil, catalog.EditionCounters)})
 	return s

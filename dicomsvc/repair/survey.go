@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/seal"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 )
 
@@ -18,6 +19,8 @@ type ringView struct {
 	by    map[place.NodeID]place.Node
 	lost  place.LostDisks
 	now   time.Time
+
+	reserve room.Reserve // set by budgeted
 }
 
 func (r *Repairer) view() ringView {
@@ -44,6 +47,7 @@ type packPlan struct {
 	resting int  // shards at nodes that may come back
 	away    int  // shards that have to be made again or moved
 	missing int  // lost shards that are due or soon due, whether or not a node can take them
+	cramped int  // due shards that lack only room
 	moves   []place.Move
 }
 
@@ -94,14 +98,21 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 	if plan.margin < 0 || plan.margin > marginSoon && !plan.urgent {
 		soon = nil
 	}
-	plan.moves = place.Moves(p.Geometry, p.Placement, append(away, soon...), v.nodes, p.ID[:])
 	holders := p.Placement
 	if plan.urgent { // a node that has lost a disk may take a shard on another one
 		holders = left
 	}
-	plan.moves = slices.DeleteFunc(plan.moves, func(m place.Move) bool {
-		return slices.Contains(soon, m.Index) && place.Held(holders, m.To.Node) > 0 // worth no haste
-	})
+	movesTo := func(nodes []place.Node) []place.Move {
+		moves := place.Moves(p.Geometry, p.Placement, append(away, soon...), nodes, p.ID[:])
+		return v.worthwhile(p, slices.DeleteFunc(moves, func(m place.Move) bool {
+			return slices.Contains(soon, m.Index) && place.Held(holders, m.To.Node) > 0 // worth no haste
+		}))
+	}
+	takers := v.takers(p)
+	plan.moves = movesTo(takers)
+	if roomy := withoutLimits(takers); roomy != nil {
+		plan.cramped = max(0, min(len(movesTo(roomy)), len(away))-len(plan.moves))
+	}
 	for _, m := range plan.moves {
 		if slices.Contains(soon, m.Index) {
 			plan.resting--
@@ -120,6 +131,8 @@ type repairJob struct {
 	better bool         // the shard is there: the pack survives more with it here
 	from   place.NodeID // not zero: it is there, at a node that is fuller
 	disk   place.DiskID // not zero: it is here, on a disk that is fuller than this one
+
+	doubled int // see ringView.doubled
 }
 
 // canWait reports whether a shard only moves. One without which its pack cannot be read is brought to safety at once.
@@ -128,7 +141,7 @@ func (j repairJob) canWait() bool { return j.whole && j.margin > 0 }
 // job is what a move of a shard to its new node takes.
 func (v *ringView) job(p *catalog.Pack, plan *packPlan, m place.Move) repairJob {
 	from := v.lost.Strike(p.Placement)[m.Index].Node
-	return repairJob{pack: p.ID, index: m.Index, margin: plan.margin, whole: !from.IsZero() && v.live(from)}
+	return repairJob{pack: p.ID, index: m.Index, margin: plan.margin, doubled: v.doubled(p), whole: !from.IsZero() && v.live(from)}
 }
 
 // A tally adds up the packs of one survey.
@@ -138,11 +151,14 @@ type tally struct {
 	want place.Survive
 	weak *seal.Survey
 
+	blocksReseals bool
+
 	status  *Status
 	jobs    []repairJob
 	better  leveling
 	betters seal.LayoutCache     // whether a move betters a layout
 	lost    map[place.NodeID]int // shards, by the node that is to make them again
+	wanted  map[int]int64        // see ringView.ration
 
 	// missing sums up packPlan.missing. It is exact, because the packs of a group agree in it.
 	missing       int
@@ -158,6 +174,10 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 	} else if anew {
 		status.Weak += packs
 		status.WeakBytes += weight.ReceivedBytes()
+		if t.blocksReseals {
+			status.NoRoom += packs
+			status.NoRoomBytes += weight.ShardBytes
+		}
 	}
 	plan := r.plan(p, v)
 	t.missing += packs * plan.missing
@@ -166,6 +186,8 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 	status.Shards += packs * plan.away
 	status.Bytes += int64(plan.away) * weight.ShardBytes
 	status.Stuck += packs * max(0, plan.away-len(plan.moves))
+	status.NoRoom += packs * plan.cramped
+	status.NoRoomBytes += int64(plan.cramped) * weight.ShardBytes
 	if plan.margin < 0 {
 		status.Unreadable += packs
 	}
@@ -180,6 +202,9 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 		if m.To.Node == r.self {
 			t.jobs = keepUrgent(append(t.jobs, job))
 			status.Here += packs
+			if !job.whole && !r.retries.waits(shardName{p.Encode, m.Index}, v.now) {
+				t.wanted[job.safety()] += weight.ShardBytes
+			}
 		}
 	}
 	if status.Resting > 0 || status.Shards-status.Stuck > r.await.idle || plan.away > 0 {
@@ -192,8 +217,13 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 	} else if back != nil {
 		m, ok = *back, true
 	} else if !known || ok && len(t.better.jobs) < repairJobsMax {
-		m, ok = place.Better(p.Geometry, p.Placement, v.nodes, t.want, p.ID[:])
-		t.betters.Remember(layout, ok)
+		takers := v.takers(p)
+		if m, ok = place.Better(p.Geometry, p.Placement, takers, t.want, p.ID[:]); ok || withoutLimits(takers) == nil {
+			t.betters.Remember(layout, ok)
+		} else if _, waits := place.Better(p.Geometry, p.Placement, withoutLimits(takers), t.want, p.ID[:]); waits {
+			status.NoRoom += packs
+			status.NoRoomBytes += weight.ShardBytes
+		}
 	}
 	if ok {
 		t.better.add(repairJob{pack: p.ID, index: m.Index, margin: plan.margin, better: true}, weight, m.To.Node == r.self)
@@ -228,7 +258,7 @@ func (t *tally) addUnmendable(ctx context.Context) error {
 
 // survey looks at the packs that need work. It returns the most urgent shards that this node is to make, and whether anything waits or rests anywhere.
 func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err error) {
-	v := r.view()
+	v := r.budgeted(ctx)
 	status := Status{At: v.now}
 	want := r.cfg.Ring.Survive()
 	if want == place.SurviveAuto {
@@ -239,7 +269,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 		return nil, false, err
 	}
 	r.sampler.next()
-	t := &tally{r: r, v: &v, want: want, weak: weak, status: &status}
+	t := &tally{r: r, v: &v, want: want, weak: weak, status: &status, wanted: map[int]int64{}, blocksReseals: v.blocksReseals(want)}
 	t.betters, t.lost = seal.LayoutCache{}, map[place.NodeID]int{}
 	err = r.eachTroubled(ctx, &v, weak, func(p *catalog.Pack, weight catalog.PackTotals) error {
 		return t.add(ctx, p, weight)
@@ -250,7 +280,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 	if err != nil {
 		return nil, false, err
 	}
-	jobs, better := t.jobs, t.better
+	jobs, better := v.ration(t.jobs, t.wanted, r.self), t.better
 	studies, err := r.endangered(ctx, &v)
 	if err != nil {
 		return nil, false, err
@@ -304,7 +334,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 	status.LevelSince, status.MostLevelBytes = lasting(status.LevelBytes, status.Level, r.status.LevelSince, r.status.MostLevelBytes, v.now)
 	r.status, r.studies = status, studies
 	r.mu.Unlock()
-	return jobs, status.Shards+status.Resting+status.Weak+status.Level+len(jobs)+len(studies) > 0, nil
+	return jobs, status.Shards+status.Resting+status.Weak+status.Level+status.NoRoom+len(jobs)+len(studies) > 0, nil
 }
 
 // lasting returns since when something has waited, and how many bytes it was at most since then; zero when nothing is left of it. since and most are what
@@ -327,7 +357,7 @@ func compareJobs(a, b repairJob) int {
 		}
 		return 1
 	}
-	return cmp.Compare(a.margin, b.margin)
+	return cmp.Compare(a.safety(), b.safety())
 }
 
 // keepUrgent lets go of the least urgent jobs when there are many: the next survey finds them.

@@ -14,12 +14,12 @@ import (
 // survive the loss of a site. The returning nodes keep their old files and take those shards back.
 // That copies nothing between sites, because Store.Rebuild only verifies a file that is there.
 
-// mayTakeBack reports whether moving shard i to n helps a pack to survive the loss of a site again.
-// A pack may need several such moves.
+// mayTakeBack reports whether moving shard i to n helps a pack to survive the loss of a site again,
+// or relieves a node that holds two. A pack may need several such moves.
 func (v *ringView) mayTakeBack(p *catalog.Pack, i int, n place.Node) bool {
 	spare := p.Geometry.M
 	if !n.Live || n.Draining || n.Paused || place.Held(p.Placement, n.ID) > 0 ||
-		heldAt(p, p.Placement[i].Site) <= spare || heldAt(p, n.Site) >= spare {
+		heldAt(p, p.Placement[i].Site) <= spare && place.Held(p.Placement, p.Placement[i].Node) == 1 || heldAt(p, n.Site) >= spare {
 		return false
 	}
 	sites := map[place.SiteID]bool{}

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -178,7 +179,7 @@ func (p *compressionPass) plan(ctx context.Context, study string, nodes []place.
 	if err != nil {
 		return place.Plan{}, err
 	}
-	return place.Choose(nodes, want, nil)
+	return place.Choose(room.Placeable(nodes), want, nil)
 }
 
 // checkJob returns errJobOver unless the job of this pass still runs.

@@ -6,6 +6,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 )
 
@@ -16,6 +17,8 @@ type renewal struct {
 	why   string
 	lazy  bool // it saves space, no more
 	lost  bool // the old pack cannot be read; journals have its instances
+
+	reserve room.Reserve // what the new pack must leave; nil if it counts as a new study's
 
 	shardsMin int // the new pack is not narrowed to fewer shards
 

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -287,7 +288,7 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 		return nil, err
 	}
 	nodes := s.cfg.Ring.Nodes()
-	plan, err := place.Choose(nodes, want, nil)
+	plan, err := place.Choose(room.Placeable(nodes), want, nil)
 	if errors.Is(err, place.ErrNoNodes) {
 		return nil, nil
 	}
@@ -307,10 +308,25 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 			rest = append(rest, p)
 		}
 	}
-	if found := j.due(rest); found != nil {
+	if found := j.due(rest); found != nil && floor == "" {
+		return s.withinReserve(ctx, found, rest, nodes), nil
+	} else if found != nil {
 		return found, nil
 	}
 	return s.sentAgainWhole(ctx, plan, lost)
+}
+
+// withinReserve returns r, or nil if its pack is larger than the old ones and needs the reserve.
+func (s *Sealer) withinReserve(ctx context.Context, r *renewal, old []catalog.StudyPack, nodes []place.Node) *renewal {
+	if !slices.ContainsFunc(old, func(p catalog.StudyPack) bool {
+		return slices.Contains(r.packs, p.ID) && p.Geometry.Overhead() < r.plan.Geometry.Overhead()
+	}) {
+		return r
+	}
+	if r.reserve = s.cfg.Ring.Reserve(ctx, nodes); !r.reserve.Fits(nodes, r.plan) {
+		return nil
+	}
+	return r
 }
 
 // isLost reports whether a pack can never be read whole again, whichever nodes come back.

@@ -16,6 +16,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/vault"
@@ -191,7 +192,7 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
 			s.cfg.Log.Warn("disk refused a shard; sealing without that disk", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
-		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && t.plan.Placement[sink.Shard].Node != s.self:
+		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && (t.plan.Placement[sink.Shard].Node != s.self || errors.Is(sink, journal.ErrFull)):
 			job.avoid[t.plan.Placement[sink.Shard].Node] = true
 			s.cfg.Log.Warn("node refused a shard; sealing without that node", "node", t.plan.Placement[sink.Shard].Node, "err", err)
 		case errors.As(err, &unreadable) && job.anew == nil:
@@ -344,8 +345,13 @@ func (t *attempt) within(l catalog.Located, live map[place.NodeID]bool) bool {
 }
 
 // nodes returns the topology without the nodes, and the disks of this one, that did not take their shard.
+// It also leaves out the nodes without room.
 func (t *attempt) nodes() []place.Node {
-	nodes := slices.Clone(t.sealer.cfg.Ring.Nodes())
+	nodes := t.sealer.cfg.Ring.Nodes()
+	if t.anew != nil {
+		nodes = t.anew.reserve.Limit(nodes, 0)
+	}
+	nodes = room.Placeable(nodes)
 	for i := range nodes {
 		nodes[i].Live = nodes[i].Live && !t.avoid[nodes[i].ID]
 		if nodes[i].ID != t.sealer.self {
@@ -400,7 +406,9 @@ func (t *attempt) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if t.plan, err = place.Choose(t.nodes(), want, t.pack[:]); err != nil {
+	if t.plan, err = place.Choose(t.nodes(), want, t.pack[:]); errors.Is(err, place.ErrNoNodes) {
+		return fmt.Errorf("%w takes new shards; see osteon status, and add a disk if they are full", err)
+	} else if err != nil {
 		return fmt.Errorf("choose geometry: %w", err)
 	}
 	newKey := s.cfg.Vault.NewKey

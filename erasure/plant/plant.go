@@ -46,6 +46,8 @@ const (
 	SpoolNotMarked Bug = "spool-not-marked"
 	// FullDiskIgnored: stores are taken below the reserve of free space.
 	FullDiskIgnored Bug = "full-disk-ignored"
+	// RepairTakesReserve: repair takes the room that is kept for new packs.
+	RepairTakesReserve Bug = "repair-takes-reserve"
 	// ShardNotSynced: a shard's holder confirms it without an fsync of the file.
 	ShardNotSynced Bug = "shard-not-synced"
 	// ShardNameNotSynced: a new shard's directory entries are not made durable.

@@ -14,6 +14,4 @@ const (
 	disksShare   = 20 // of the time goes at most into looking through the catalog
 	disksMax     = gossip.DisksMax - 1
 	diskMarkMax  = 20 * time.Second // to read it: a drive may have to spin up
-	// homeReserve is how many percent of the first disk are left to the journal where other disks can take shards.
-	homeReserve = 10
 )

@@ -20,7 +20,7 @@ type Config struct {
 	Assessor *safety.Assessor
 	// CompareSoon has the shards on the disks compared with the catalog. ScrubNow has them read too.
 	CompareSoon, ScrubNow func()
-	// HotBytes returns the size of the journal's hot copies, which give way to shards.
+	// HotBytes is not used, because the store counts its hot copies itself.
 	HotBytes func() int64
 	// Grace is how long a disk may be unmounted or read-only before its shards are rebuilt.
 	Grace time.Duration
@@ -53,7 +53,6 @@ type Manager struct {
 	assessor              *safety.Assessor
 	store                 *erasure.Store // set by Use
 	compareSoon, scrubNow func()
-	hotBytes              func() int64
 	grace                 time.Duration
 
 	tending      chan struct{}               // cap 1: full while tendDisks is at work, which waits for the ring
@@ -76,7 +75,7 @@ func New(cfg Config) *Manager {
 	m := cfg.Member
 	return &Manager{
 		member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self(), assessor: cfg.Assessor,
-		compareSoon: cfg.CompareSoon, scrubNow: cfg.ScrubNow, hotBytes: cfg.HotBytes,
+		compareSoon: cfg.CompareSoon, scrubNow: cfg.ScrubNow,
 		grace: cfg.Grace, goneSince: map[place.DiskID]time.Time{},
 		stuck: map[place.DiskID]stuckError{}, wasReadOnly: map[place.DiskID]bool{},
 		tending: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1),

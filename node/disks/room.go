@@ -1,17 +1,6 @@
 package disks
 
-import (
-	"osteon/erasure"
-	"osteon/erasure/place"
-)
-
-// roomFor returns the free bytes of a disk for shards, or place.NoRoom below its reserve: nobody plans to move shards there then.
-func roomFor(free, total int64, reserve int64) int64 {
-	if total > 0 && free < total/100*reserve || erasure.BelowReserve(free, total) {
-		return place.NoRoom
-	}
-	return free
-}
+import "osteon/erasure/place"
 
 // Rooms returns the free bytes for shards on each disk, or nil if the node has only one disk.
 // A failed disk is listed, with place.NoRoom, only during its grace. Repair waits while it is listed.
@@ -21,13 +10,9 @@ func (mg *Manager) Rooms() map[place.DiskID]int64 {
 		return nil
 	}
 	rooms := map[place.DiskID]int64{}
-	for i, d := range seen.disks {
-		switch {
-		case d.Failed != nil:
-		case i == 0:
-			rooms[d.ID] = roomFor(d.Free, d.Total, homeReserve)
-		default:
-			rooms[d.ID] = roomFor(d.Free, d.Total, 0)
+	for _, d := range seen.disks {
+		if d.Failed == nil {
+			rooms[d.ID] = d.Room
 		}
 	}
 	for _, id := range seen.awaited {
@@ -50,13 +35,8 @@ func (mg *Manager) Room() int64 {
 		}
 		return max(total, full)
 	}
-	u, err := mg.env.FS.GetDiskUsage(mg.member.Dir())
-	if err != nil {
-		return 0
+	if seen := mg.seen.Load(); seen != nil {
+		return seen.disks[0].Room
 	}
-	room := roomFor(int64(u.AvailBytes), int64(u.TotalBytes), 0)
-	if room != place.NoRoom {
-		room += mg.hotBytes() // they give way
-	}
-	return room
+	return 0
 }

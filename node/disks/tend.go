@@ -46,10 +46,8 @@ func (mg *Manager) Use(store *erasure.Store) error {
 		if e.Failed != "" {
 			mg.attachFailed(e)
 		}
-		if e.Gone {
-			mg.observe() // the node's first announcement must ask for the grace
-		}
 	}
+	mg.observe() // the node's first announcement must give its room, and ask for any grace
 	return nil
 }
 

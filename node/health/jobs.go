@@ -115,6 +115,8 @@ func repairWaits(s repair.Status, kind, at string) string {
 	switch {
 	case s.Paused:
 		return "repair is paused; run osteon repair resume"
+	case s.NoRoom > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
+		return "the free space is kept for new images; add a node or a disk"
 	case s.Stuck > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
 		return "no node can take the remaining shards; add a node or a disk"
 	case s.Unmendable > 0 && s.Unmendable == s.Shards && kind != "level":

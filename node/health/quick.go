@@ -125,7 +125,10 @@ func examineRepair(note noting, s repair.Status) {
 	if s.Unmendable > 0 {
 		note("rebuild", HealthBad, bringBack, "%d shards cannot be rebuilt from the reachable shards", s.Unmendable)
 	}
-	if s.Stuck > 0 {
+	if s.NoRoom > 0 {
+		note("repair", HealthWarn, "Bring back the missing nodes, or add disks or nodes at the sites that are up.",
+			"%s shards wait for %d GB more disk space, because the free space is kept for new images", figure(s, s.NoRoom), s.NoRoomBytes/1e9+1)
+	} else if s.Stuck > 0 {
 		note("repair", HealthWarn, "Bring back the missing nodes, or add a node.", "no node can take %s shards that must be rebuilt or moved", figure(s, s.Stuck))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/node/config"
 )
 
@@ -20,8 +21,6 @@ const (
 	// firstMeasurement leaves a starting node time to reach the others.
 	firstMeasurement = 10 * time.Minute
 	measureEvery     = time.Hour
-	// reservePercent of a disk takes no images; see erasure.BelowReserve.
-	reservePercent = 5
 )
 
 // Space is the size of disks and their used part, in bytes. Hot copies give way to new images, so
@@ -32,7 +31,7 @@ type Space struct {
 }
 
 // room returns the bytes that can be stored before the reserve is reached.
-func (s Space) room() int64 { return max(0, s.Total-s.Total/100*reservePercent-s.Used) }
+func (s Space) room() int64 { return max(0, s.Total-s.Total/100*room.CatalogPercent-s.Used) }
 
 func (s Space) isValid() bool { return s.Used >= 0 && s.Used <= s.Total }
 

@@ -236,7 +236,16 @@ func (w *Workload) shardsUnderWay(n *node.Node) error {
 		if len(p.Placement)-len(lost) < p.Geometry.K {
 			continue
 		}
-		if moves := place.Moves(p.Geometry, p.Placement, lost, nodes, p.ID[:]); len(moves) > 0 {
+		moves := place.Moves(p.Geometry, p.Placement, lost, nodes, p.ID[:])
+		before := lostDisks.Strike(p.Placement)
+		after, isDue := slices.Clone(before), false
+		for _, m := range moves { // a second shard on a node of another site needs a gain
+			from := p.Placement[m.Index]
+			isRemoved := !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.ID == from.Node })
+			after[m.Index] = m.To
+			isDue = isDue || isRemoved || m.To.Site == from.Site || place.Held(before, m.To.Node) == 0
+		}
+		if isDue || place.Survives(p.Geometry, after, live) != place.Survives(p.Geometry, before, live) {
 			return fmt.Errorf("shard %d of pack %s is at a node that is gone, although another could take it", moves[0].Index, p.ID)
 		}
 	}

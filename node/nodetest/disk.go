@@ -39,7 +39,9 @@ type Disk struct {
 
 	tree  *tree
 	usage vfs.DiskUsage
-	watch func(op Op, name string) error
+	// measure replaces usage, if it is set.
+	measure atomic.Pointer[func() vfs.DiskUsage]
+	watch   func(op Op, name string) error
 	// opening is told the name of each file before it is opened for reading.
 	opening atomic.Pointer[func(name string)]
 	locks   map[*fileLock]struct{} // of all mounts, ended ones too

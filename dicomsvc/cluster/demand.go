@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/erasure/room"
+	"osteon/raft/catalog"
+)
+
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+	// demandWeeks is how far back the arrivals count, and demandSamples how many packs are read.
+	demandWeeks   = 3
+	demandSamples = 2048
+	// demandKept is how long one measurement serves, unless the archive grows by a tenth.
+	demandKept = 5 * time.Minute
+)
+
+// measuredDemand is the last measurement.
+type measuredDemand struct {
+	mu sync.Mutex // held over a measurement, so that callers share it
+
+	room.Demand
+	at   time.Time
+	last uint32 // the number of the last pack
+}
+
+// Reserve returns the room that background work must leave at each of the nodes. It follows from
+// the catalog, so all nodes agree on it, also after a restore. A failed measurement must not stop
+// repair: it is reported as a job's failure, and the last one stays in force.
+func (v *View) Reserve(ctx context.Context, nodes []place.Node) room.Reserve {
+	d, now := v.demand, orStill(v.cfg.Now)()
+	d.mu.Lock()
+	last, err := v.cfg.Catalog.LastPack(ctx)
+	if now.Sub(d.at).Abs() >= demandKept || last-d.last > d.last/10 {
+		d.at, d.last = now, last
+		v.Jobs().Report(ctx, "measure the daily intake", errors.Join(err, d.measure(ctx, v.cfg.Catalog.Reader)))
+	}
+	demand := d.Demand
+	d.mu.Unlock()
+	return demand.Reserve(nodes, v.Survive())
+}
+
+func (d *measuredDemand) measure(ctx context.Context, r *catalog.Reader) error {
+	loads, err := catalog.DiskLoads(ctx, r)
+	if err != nil {
+		return err
+	}
+	d.Held = map[place.DiskID]int64{}
+	for slot, load := range loads {
+		d.Held[slot.Disk] += load.Bytes
+	}
+	perDay, err := arrivals(ctx, r)
+	if err == nil {
+		d.PerDay = perDay
+	}
+	return err
+}
+
+// arrivals estimates the stored bytes of new studies in a day. A pack counts by the date of its
+// study, so a reseal is no arrival.
+func arrivals(ctx context.Context, r *catalog.Reader) (perDay int64, err error) {
+	now, err1 := r.Time(ctx)
+	last, err2 := r.LastPack(ctx)
+	err = errors.Join(err1, err2)
+	firstIn := func(after, to int) *catalog.Pack {
+		for p, failed := range r.PacksBetween(ctx, uint32(after), uint32(to)) {
+			err = errors.Join(err, failed)
+			return p
+		}
+		return nil
+	}
+	old := sort.Search(int(last), func(after int) bool {
+		p := firstIn(after, int(last))
+		return p == nil || now.Sub(p.SealedAt) < demandWeeks*week
+	})
+	var weeks [demandWeeks]int64
+	var oldest time.Duration
+	if old > 0 {
+		oldest = demandWeeks * week
+	}
+	step := (int(last)-old)/demandSamples + 1
+	for after := old; after < int(last) && err == nil; after += step {
+		p := firstIn(after, after+1)
+		if p == nil {
+			continue
+		}
+		study, failed := r.Study(ctx, p.Study)
+		if errors.Is(failed, catalog.ErrNotFound) {
+			continue
+		} else if failed != nil {
+			return 0, failed
+		}
+		age := max(0, now.Sub(study.Last))
+		if oldest = max(oldest, age); age < demandWeeks*week {
+			weeks[age/week] += int64(step) * p.StreamBytes
+		}
+	}
+	return usualDay(weeks, oldest), err
+}
+
+// usualDay returns a day of the middle week, which ignores one burst or holiday. An archive that is
+// too young for that gets its mean.
+func usualDay(weeks [demandWeeks]int64, age time.Duration) int64 {
+	if age >= demandWeeks*week {
+		slices.Sort(weeks[:])
+		return weeks[demandWeeks/2] / int64(week/day)
+	}
+	var sum int64
+	for _, bytes := range weeks {
+		sum += bytes
+	}
+	return sum / int64(max(1, age/day))
+}

@@ -1,0 +1,144 @@
+// Package room decides who may use the free space of a disk (P15). From the last free byte upwards:
+//
+//   - The catalog and the logs may use all of it.
+//   - The journal leaves 5 % to them.
+//   - New packs leave the journal its room above that.
+//   - Repair and other background work leave a Reserve for the new packs of 14 days.
+//
+// The package is arithmetic. It keeps no state and does no I/O.
+package room
+
+import (
+	"math/bits"
+	"slices"
+
+	"osteon/erasure/place"
+)
+
+const (
+	// CatalogPercent of a disk takes no images.
+	CatalogPercent = 5
+	// The journal's room is journalPercent of the first disk, up to journalMax bytes.
+	journalPercent = 3
+	journalMax     = 64 << 30
+	// HotPercent of the first disk stays free beside hot copies, so they give way to shards in time.
+	HotPercent = 10
+
+	// reserveDays is how long the scanners can go on after repair has taken all that it may.
+	reserveDays = 14
+	// The bounds of the reserve are in percent of a node's capacity for shards. The lower one gives a
+	// new ring a reserve. The upper one keeps a migration from stopping repair.
+	reserveMin, reserveMax = 2, 10
+)
+
+// A Disk is the state of a file system, in bytes. A Total of 0 means that it is unknown.
+type Disk struct {
+	Free, Total int64
+	// IsFirst marks the disk of the catalog and the journal. Hot is the part of the journal that may
+	// be evicted, and Unsealed is the rest.
+	IsFirst       bool
+	Hot, Unsealed int64
+}
+
+// TakesImages reports whether the journal may grow.
+func (d Disk) TakesImages() bool { return d.Total <= 0 || d.Free >= d.Total/100*CatalogPercent }
+
+// Spare returns the free bytes that neither the catalog nor the journal needs. It may be negative.
+func (d Disk) Spare() int64 {
+	spare := d.Free - d.Total/100*CatalogPercent
+	if d.IsFirst {
+		spare -= min(d.Total/100*journalPercent, journalMax)
+	}
+	return spare
+}
+
+// ForShards returns the room for new packs, place.NoRoom if there is none, or 0 if it is unknown.
+// Unsealed images count as room, because a full journal only shrinks by sealing.
+func (d Disk) ForShards() int64 {
+	switch {
+	case d.Total <= 0:
+		return 0
+	case d.Spare()+d.Unsealed <= 0 || d.Free < d.Total/100:
+		return place.NoRoom
+	}
+	return d.Spare() + d.Unsealed + d.Hot
+}
+
+// Demand is what a ring holds and receives.
+type Demand struct {
+	// PerDay is the bytes of new studies in a day, compressed and without parity.
+	PerDay int64
+	// Held is the bytes of shards on each disk.
+	Held map[place.DiskID]int64
+}
+
+// A Reserve gives the bytes that each node keeps for new packs.
+type Reserve map[place.NodeID]int64
+
+// Reserve returns the reserves for the geometry that the live nodes allow.
+func (d Demand) Reserve(nodes []place.Node, want place.Survive) Reserve {
+	r, shares := Reserve{}, shares(Placeable(nodes), want)
+	for _, n := range nodes {
+		capacity := coarse(n.Free) + d.Held[n.Disk]
+		for _, disk := range n.Disks {
+			if disk.ID != n.Disk && !disk.Leaving {
+				capacity += d.Held[disk.ID]
+			}
+		}
+		need := int64(reserveDays * float64(d.PerDay) * shares[n.ID])
+		r[n.ID] = min(max(need, capacity/100*reserveMin), capacity/100*reserveMax)
+	}
+	return r
+}
+
+// shares returns the bytes that each node gets for one byte of new packs, by placing sample packs.
+func shares(nodes []place.Node, want place.Survive) map[place.NodeID]float64 {
+	const samples = 16
+	shares := map[place.NodeID]float64{}
+	for seed := range byte(samples) {
+		plan, _ := place.Choose(nodes, want, []byte{seed}) // without a node, the plan is empty
+		for _, slot := range plan.Placement {
+			shares[slot.Node] += 1 / float64(samples*plan.Geometry.K)
+		}
+	}
+	return shares
+}
+
+// Allows reports whether background work may add bytes to a node. Unknown space allows it.
+func (r Reserve) Allows(n place.Node, bytes int64) bool {
+	return n.Free == 0 || n.Free != place.NoRoom && coarse(n.Free)-r[n.ID] >= bytes
+}
+
+// coarse rounds free bytes down as gossip does, so that a node judges itself as the others do.
+func coarse(free int64) int64 {
+	dropped := max(0, bits.Len64(uint64(free))-3)
+	return free >> dropped << dropped
+}
+
+// Fits reports whether a pack like that of plan has a place outside the reserve.
+func (r Reserve) Fits(nodes []place.Node, plan place.Plan) bool {
+	got, err := place.Choose(Placeable(r.Limit(nodes, 0)), plan.Wanted, nil)
+	return err == nil && got.Geometry == plan.Geometry && got.Survives.Meets(plan.Survives)
+}
+
+// Limit returns the nodes with place.NoRoom for each that does not allow so many bytes.
+func (r Reserve) Limit(nodes []place.Node, bytes int64) []place.Node {
+	nodes = slices.Clone(nodes)
+	for i, n := range nodes {
+		if !r.Allows(n, bytes) {
+			nodes[i].Free = place.NoRoom
+		}
+	}
+	return nodes
+}
+
+// Placeable returns the nodes for place.Choose, to which a node without room counts as down.
+func Placeable(nodes []place.Node) []place.Node {
+	nodes = slices.Clone(nodes)
+	for i, n := range nodes {
+		if n.Live && n.Free == place.NoRoom {
+			nodes[i].Live = false
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,165 @@
+package nodetest
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/raft/catalog"
+)
+
+// bytesIn returns the size of the files below a directory.
+func (d *Disk) bytesIn(dir string) int64 {
+	d.mu.Lock()
+	tree := d.tree
+	d.mu.Unlock()
+	tree.mu.Lock()
+	defer tree.mu.Unlock()
+	var sum func(*inode) int64
+	sum = func(n *inode) int64 {
+		bytes := n.size
+		for _, child := range n.children {
+			bytes += sum(child)
+		}
+		return bytes
+	}
+	n, err := tree.look(dir)
+	if err != nil {
+		return 0
+	}
+	return sum(n)
+}
+
+func (n *Node) shardBytes() int64 { return n.Disk.bytesIn("/osteon/shards") }
+
+// shrink gives the disk the size at which its shards fill so many percent. Only shards and the
+// journal take room, because at this scale the databases would outweigh them.
+func (n *Node) shrink(percent int64) {
+	total := n.shardBytes() * 100 / percent
+	measure := func() vfs.DiskUsage {
+		used := min(total, n.shardBytes()+n.Disk.bytesIn("/osteon/journal"))
+		return vfs.DiskUsage{TotalBytes: uint64(total), UsedBytes: uint64(used), AvailBytes: uint64(total - used)}
+	}
+	n.Disk.measure.Store(&measure)
+}
+
+// scan stores and seals a new study that does not compress.
+func (s *scenario) scan(at string, bytes int) *object {
+	s.Helper()
+	s.load.next++
+	o := &object{study: fmt.Sprint("2.25.9", s.load.next), uid: fmt.Sprint("2.25.7.", s.load.next), number: 1}
+	o.series = o.study + ".1"
+	pixels, d := make([]byte, bytes), new(dicom.Dataset)
+	rand.NewChaCha8(sha256.Sum256([]byte(o.uid))).Read(pixels)
+	d.SetStrings(dicom.SOPClassUID, objectClass)
+	d.SetStrings(dicom.SOPInstanceUID, o.uid)
+	d.SetStrings(dicom.StudyInstanceUID, o.study)
+	d.SetStrings(dicom.SeriesInstanceUID, o.series)
+	d.SetStrings(dicom.PatientID, o.study)
+	d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OB, Value: pixels})
+	o.data = sure(d.Encode(nil, objectSyntax))
+	o.digest = sha256.Sum256(o.data)
+	o.version = catalog.VersionOf(o.uid, objectSyntax, o.digest)
+	s.load.remember(o, nil)
+	n := s.node(at).Node()
+	if result, err := putObject(s.Context(), n, o); err != nil || result.Spooled {
+		s.Fatalf("store at %s: spooled %t, %v", at, result.Spooled, err)
+	}
+	s.load.acked[o.version] = true
+	if err := n.Archive().Sealer().SealNow(s.Context(), o.study); err != nil {
+		s.Fatalf("seal at %s: %v", at, err)
+	}
+	return o
+}
+
+// filledRing returns three sites whose disks are of unequal size, and 74 to 79 % full.
+func filledRing(t *testing.T, perSite int, survive place.Survive) *scenario {
+	s := newCalmScenario(t, 66, 3, perSite, func(cfg *config.Config) {
+		cfg.Survive, cfg.Repair.Grace = survive, config.Duration(30*time.Second)
+		cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 32<<10, 0 // the disks shrink after the start
+	})
+	for i := range 60 {
+		s.scan(s.ring.Nodes()[i%(3*perSite)].Name, 150_000)
+	}
+	for i, n := range s.ring.Nodes() {
+		n.shrink(int64(79 - i))
+	}
+	time.Sleep(20 * time.Second)
+	return s
+}
+
+func TestSiteDownWithFilledDisks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := filledRing(t, 2, place.SurviveAuto)
+		a := s.node("a1")
+		before := a.shardBytes()
+		s.node("c1").PowerCut(1)
+		s.node("c2").PowerCut(1)
+		time.Sleep(90 * time.Second)
+		for range 2 {
+			for _, at := range []string{"a1", "a2", "b1", "b2"} {
+				study := sure(s.node(at).Node().Catalog().StudyPacks(t.Context(), s.scan(at, 20_000).study))
+				if got := place.Survives(study[0].Geometry, study[0].Placement, nil); got != place.SurviveSiteNode {
+					t.Errorf("a new study survives %s", got)
+				}
+				time.Sleep(time.Second)
+			}
+		}
+		if got := a.Node().Archive().Repairer().Status(); got.Made == 0 || got.NoRoom == 0 || got.NoRoomBytes < int64(got.NoRoom)*50_000 {
+			t.Errorf("got %+v, want some shards rebuilt, and the others waiting for room", got)
+		}
+
+		s.node("c1").Start()
+		s.node("c2").Start()
+		s.ring.Await("the room of the outage is given back", func() bool {
+			time.Sleep(time.Second)
+			for p := range a.Node().Catalog().AllPacks(t.Context()) {
+				if p.Geometry.K != 3 || place.Survives(p.Geometry, p.Placement, nil) != place.SurviveSiteNode {
+					return false
+				}
+			}
+			return a.shardBytes() < before+8*20_000
+		})
+		s.finish()
+	})
+}
+
+func TestNoRebuildWithoutGain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := filledRing(t, 1, place.SurviveSite)
+		s.node("c1").PowerCut(1)
+		time.Sleep(time.Minute)
+		for _, at := range []string{"a1", "b1"} {
+			if got := s.node(at).Node().Archive().Repairer().Status(); got.Made > 0 || got.Stuck != 60 || got.NoRoom > 0 {
+				t.Errorf("%s: got %+v, want 60 shards that wait for a node", at, got)
+			}
+			s.scan(at, 20_000)
+		}
+		s.finish()
+	})
+}
+
+func TestShardsLeaveTheJournalItsRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := filledRing(t, 1, place.SurviveSite)
+		s.node("a1").shrink(90)
+		s.node("b1").shrink(50)
+		s.node("c1").shrink(50)
+		time.Sleep(20 * time.Second)
+		for range 40 { // their shards would take another tenth of a1's disk
+			s.wantReadable("b1", s.scan("a1", 25_000))
+			time.Sleep(time.Second)
+		}
+	})
+}
