@@ -28,27 +28,36 @@ type measuredDemand struct {
 	mu sync.Mutex // held over a measurement, so that callers share it
 
 	room.Demand
-	at   time.Time
-	last uint32 // the number of the last pack
+	at        time.Time
+	last      uint32 // the number of the last pack
+	hasIntake bool   // PerDay was measured since
+	failed    error
 }
 
 // Reserve returns the room that background work must leave at each of the nodes. It follows from
 // the catalog, so all nodes agree on it, also after a restore. A failed measurement must not stop
 // repair: it is reported as a job's failure, and the last one stays in force.
 func (v *View) Reserve(ctx context.Context, nodes []place.Node) room.Reserve {
-	d, now := v.demand, orStill(v.cfg.Now)()
+	d, cat, now := v.demand, v.cfg.Catalog.Reader, orStill(v.cfg.Now)()
 	d.mu.Lock()
-	last, err := v.cfg.Catalog.LastPack(ctx)
-	if now.Sub(d.at).Abs() >= demandKept || last-d.last > d.last/10 {
-		d.at, d.last = now, last
-		v.Jobs().Report(ctx, "measure the daily intake", errors.Join(err, d.measure(ctx, v.cfg.Catalog.Reader)))
+	defer d.mu.Unlock()
+	last, err := cat.LastPack(ctx)
+	if err == nil && (now.Sub(d.at).Abs() >= demandKept || last-d.last > d.last/10) {
+		d.at, d.last, d.hasIntake = now, last, false
+		d.failed = d.measureHeld(ctx, cat)
 	}
-	demand := d.Demand
-	d.mu.Unlock()
-	return demand.Reserve(nodes, v.Survive())
+	reserve, isAmple := d.Largest(nodes)
+	if !isAmple {
+		if !d.hasIntake {
+			d.hasIntake, d.failed = true, errors.Join(d.failed, d.measureIntake(ctx, cat))
+		}
+		reserve = d.Reserve(nodes, v.Survive())
+	}
+	v.Jobs().Report(ctx, "measure the daily intake", errors.Join(err, d.failed))
+	return reserve
 }
 
-func (d *measuredDemand) measure(ctx context.Context, r *catalog.Reader) error {
+func (d *measuredDemand) measureHeld(ctx context.Context, r *catalog.Reader) error {
 	loads, err := catalog.DiskLoads(ctx, r)
 	if err != nil {
 		return err
@@ -57,6 +66,10 @@ func (d *measuredDemand) measure(ctx context.Context, r *catalog.Reader) error {
 	for slot, load := range loads {
 		d.Held[slot.Disk] += load.Bytes
 	}
+	return nil
+}
+
+func (d *measuredDemand) measureIntake(ctx context.Context, r *catalog.Reader) error {
 	perDay, err := arrivals(ctx, r)
 	if err == nil {
 		d.PerDay = perDay

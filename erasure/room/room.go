@@ -79,16 +79,32 @@ type Reserve map[place.NodeID]int64
 func (d Demand) Reserve(nodes []place.Node, want place.Survive) Reserve {
 	r, shares := Reserve{}, shares(Placeable(nodes), want)
 	for _, n := range nodes {
-		capacity := coarse(n.Free) + d.Held[n.Disk]
-		for _, disk := range n.Disks {
-			if disk.ID != n.Disk && !disk.Leaving {
-				capacity += d.Held[disk.ID]
-			}
-		}
+		capacity := d.capacity(n)
 		need := int64(reserveDays * float64(d.PerDay) * shares[n.ID])
 		r[n.ID] = min(max(need, capacity/100*reserveMin), capacity/100*reserveMax)
 	}
 	return r
+}
+
+// Largest returns the upper bounds of the reserves, which do not depend on PerDay. If isAmple, each
+// node has twice as much room, so the caller need not measure PerDay.
+func (d Demand) Largest(nodes []place.Node) (r Reserve, isAmple bool) {
+	r, isAmple = Reserve{}, true
+	for _, n := range nodes {
+		r[n.ID] = d.capacity(n) / 100 * reserveMax
+		isAmple = isAmple && r.Allows(n, r[n.ID])
+	}
+	return r, isAmple
+}
+
+func (d Demand) capacity(n place.Node) int64 {
+	bytes := coarse(n.Free) + d.Held[n.Disk]
+	for _, disk := range n.Disks {
+		if disk.ID != n.Disk && !disk.Leaving {
+			bytes += d.Held[disk.ID]
+		}
+	}
+	return bytes
 }
 
 // shares returns the bytes that each node gets for one byte of new packs, by placing sample packs.
