@@ -1,0 +1,103 @@
+//go:build full && long && linux
+
+package main
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/health"
+)
+
+// A filledFleet has three sites with the default settings. Each node is on a small file system.
+type filledFleet struct {
+	*fleet
+	volumes []*volume
+	studies int
+}
+
+func startFilledFleet(t *testing.T, perSite int) *filledFleet {
+	needNamespaces(t)
+	needLoopMounts(t)
+	dir, plan, f := t.TempDir(), seats(3, perSite), &filledFleet{}
+	for i := range plan {
+		f.volumes = append(f.volumes, newVolume(t, filepath.Join(dir, plan[i].id)))
+		plan[i].configure = func(c *config.Config, _ *host) { c.Seal.Quiet = 0 }
+	}
+	f.fleet = startFleetIn(t, dir, plan)
+	return f
+}
+
+func filledStudy(number int) instance { return noiseInstance(number, 1, 1, 4<<20, uint64(number)) }
+
+// scan stores and seals studies at the nodes in turn. Each must survive the loss of a site.
+func (f *filledFleet) scan(studies int, at ...*testNode) {
+	f.t.Helper()
+	for i := range studies {
+		f.studies++
+		n, in := at[i%len(at)], filledStudy(f.studies)
+		f.mustStore(n, in)
+		if err := n.admin().Seal(f.t.Context(), in.study); err != nil {
+			f.t.Fatal(err)
+		}
+		if r := f.awaitStudy(n, in.study); !r.Survives.Data.Meets(place.SurviveSite) {
+			f.t.Fatalf("study %d survives %s", f.studies, r.Survives.Data)
+		}
+	}
+}
+
+// fill adds ballast until each first disk is 80 % full. Hot copies give way, so they count as free.
+func (f *filledFleet) fill() {
+	for i, v := range f.volumes {
+		for left := 20 - 100*journalBytes(f.t, f.nodes[i])/volumeBytes; ; {
+			v.fill(uint64(max(left, 7))) // the node evicts up to 10 %
+			if left >= 7 {
+				break
+			}
+			before := journalBytes(f.t, f.nodes[i])
+			v.command("sh", "-c", `mv "$0" "$0.$$"`, filepath.Join(v.dir, "ballast"))
+			f.eventually("hot copies give way", func() bool {
+				f.mustStore(f.nodes[i], noiseInstance(0, i+1, int(before), 100, 1))
+				return journalBytes(f.t, f.nodes[i]) < before
+			})
+			left = 20 - 100*journalBytes(f.t, f.nodes[i])/volumeBytes
+		}
+	}
+}
+
+// wantCare waits until repair has run out of room. The nodes must then store, seal and serve.
+func (f *filledFleet) wantCare(studies int, at ...*testNode) {
+	f.t.Helper()
+	for _, n := range at {
+		s := f.awaitStatus(n, "has rebuilt all that fits", func(s health.Status) bool { return s.Repair.NoRoom > 0 && s.Repair.Here == 0 })
+		f.t.Logf("%s rebuilt %d shards; %d wait for %d MB", n.ID, s.Repair.Made, s.Repair.NoRoom, s.Repair.NoRoomBytes>>20)
+	}
+	f.scan(studies, at...)
+	for number := range f.studies {
+		f.checkReadable(at[number%len(at)], filledStudy(number+1))
+	}
+}
+
+func TestChaosSiteDownWithFilledDisks(t *testing.T) {
+	f := startFilledFleet(t, 2)
+	f.scan(250, f.nodes...) // a half of each node's shards is more than the room for images
+	f.fill()
+	f.kill(f.site("c")...)
+	time.Sleep(10 * time.Minute) // repair.grace
+	f.wantCare(8, append(f.site("a"), f.site("b")...)...)
+}
+
+func TestChaosLargeDiskLost(t *testing.T) {
+	f := startFilledFleet(t, 1)
+	a, large := f.members["a1"], newVolume(t, filepath.Join(f.dir, "large"))
+	t.Cleanup(func() { f.kill(a.testNode) }) // before the volume is unmounted
+	f.osteon(a, "disk", "add", large.dir, "--dir", a.Dir)
+	f.scan(100, f.nodes...)
+	f.volumes = f.volumes[:1]
+	f.fill()
+	large.cut()
+	f.wantCare(45, a.testNode) // their shards do not fit either
+}
