@@ -28,7 +28,7 @@ func (s *Store) HotAllowed() int64 {
 	case allowed == 0:
 		allowed = hotBytesUnknown
 	}
-	if lacking := total/100*room.HotPercent - free; known && lacking > 0 {
+	if lacking := (room.Disk{Free: free, Total: total, IsFirst: true}).HotExcess(); known && lacking > 0 {
 		allowed = max(0, min(allowed, s.journal.Stats().HotBytes-lacking))
 	}
 	return allowed

@@ -12,7 +12,8 @@ func TestHotCopiesMakeRoom(t *testing.T) {
 	for _, row := range []struct {
 		free, total, configured, want int64
 	}{
-		{500, 1000, 0, 200}, {500, 1000, 300, 300}, {100, 1000, 0, 200}, {99, 1000, 0, 0}, {99, 1000, 300, 0}, {0, 0, 0, hotBytesUnknown >> 20},
+		{500, 1000, 0, 200}, {500, 1000, 300, 300}, {140, 1000, 0, 200}, {139, 1000, 0, 0}, {99, 1000, 300, 0}, {0, 0, 0, hotBytesUnknown >> 20},
+		{10_000, 100_000, 0, 20_000}, {9999, 100_000, 0, 0},
 	} {
 		s.cfg.Journal.HotBytes = row.configured << 20
 		s.cfg.Free = func() (free, total int64, err error) {

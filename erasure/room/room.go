@@ -19,10 +19,11 @@ const (
 	// CatalogPercent of a disk takes no images.
 	CatalogPercent = 5
 	// The journal's room is journalPercent of the first disk, up to journalMax bytes.
-	journalPercent = 3
-	journalMax     = 64 << 30
-	// HotPercent of the first disk stays free beside hot copies, so they give way to shards in time.
-	HotPercent = 10
+	// A small disk gives a larger part, because an open segment and a few seconds of images must fit.
+	journalPercent, journalMax = 3, 64 << 30
+	smallPercent, smallMax     = 7, 256 << 20
+	// Hot copies leave hotPercent of the first disk free, and hotMargin percent more than shards do.
+	hotPercent, hotMargin = 10, 2
 
 	// reserveDays is how long the scanners can go on after repair has taken all that it may.
 	reserveDays = 14
@@ -47,9 +48,14 @@ func (d Disk) TakesImages() bool { return d.Total <= 0 || d.Free >= d.Total/100*
 func (d Disk) Spare() int64 {
 	spare := d.Free - d.Total/100*CatalogPercent
 	if d.IsFirst {
-		spare -= min(d.Total/100*journalPercent, journalMax)
+		spare -= max(min(d.Total/100*journalPercent, journalMax), min(d.Total/100*smallPercent, smallMax))
 	}
 	return spare
+}
+
+// HotExcess returns how many bytes of hot copies must give way, if it is positive.
+func (d Disk) HotExcess() int64 {
+	return max(d.Total/100*hotPercent-d.Free, d.Total/100*hotMargin-d.Spare())
 }
 
 // ForShards returns the room for new packs, place.NoRoom if there is none, or 0 if it is unknown.

@@ -35,7 +35,7 @@ func TestShardsNeverCostAStore(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range 1000 {
 		d := Disk{Total: 1000 << rng.IntN(40), IsFirst: true}
-		d.Free = d.Total/10 + rng.Int64N(d.Total/2)
+		d.Free = d.Total/7 + rng.Int64N(d.Total/2)
 		if d.Free -= d.ForShards(); !d.TakesImages() || d.ForShards() != place.NoRoom {
 			t.Fatalf("%+v: want room for images alone", d)
 		}

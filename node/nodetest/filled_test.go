@@ -100,7 +100,7 @@ func TestSiteDownWithFilledDisks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := filledRing(t, 2, place.SurviveAuto)
-		a := s.node("a1")
+		a := s.node("a2")
 		before := a.shardBytes()
 		s.node("c1").PowerCut(1)
 		s.node("c2").PowerCut(1)
@@ -153,7 +153,7 @@ func TestShardsLeaveTheJournalItsRoom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := filledRing(t, 1, place.SurviveSite)
-		s.node("a1").shrink(90)
+		s.node("a1").shrink(86)
 		s.node("b1").shrink(50)
 		s.node("c1").shrink(50)
 		time.Sleep(20 * time.Second)
