@@ -8,9 +8,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/seal"
 	"osteon/erasure"
-	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"

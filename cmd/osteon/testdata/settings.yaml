@@ -114,8 +114,8 @@ settings:
   commit.floor: "The loss that an instance's pack must survive, counting live nodes only, before it is committed: `none`, `node`, `site`, `site+node` or `two-sites`. Use the same value on all nodes."
   repair.rate: The most bytes of shards that this node rebuilds per second. The limit is four times higher if two more losses would lose data, and is lifted if one would.
   repair.grace: How long a node may be down before its shards are rebuilt elsewhere, provided that the data is safe without it. Use the same value on all nodes.
-  journal.segment_bytes: The size of a segment file. A segment also ends after about 16,000 objects.
-  journal.hot_bytes: The space for hot copies. The node keeps fewer when less than a tenth of the disk is free.
+  journal.segment_bytes: The size of a segment file. A segment also ends after about 16,000 objects. On a disk below 25 GiB, the default is 1 % of the disk.
+  journal.hot_bytes: The space for hot copies. The node keeps fewer when less than a tenth of the disk is free, or up to 14 % of a small disk.
   journal.hot_instances: The most hot copies. Each takes about 80 bytes of memory.
   journal.hot_age: Drop a hot copy this long after it was stored or last read here.
   catalog.cache_bytes: The cache for decrypted catalog blocks, at least 32 MiB. Stores slow down when the catalog is many times larger than the cache.
