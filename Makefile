@@ -247,7 +247,7 @@ upgrades: # upgrade-test from every release
 
 .PHONY: sim
 sim: # whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or SEED=x
-	$(GO) test -count=1 -timeout 0 -run 'TestSim$$' -v ./node/nodetest -args -seeds $(or $(SEEDS),20) -first $(or $(FIRST),1) -seed $(or $(SEED),0)
+	$(GO) test -count=1 -timeout 0 -run 'Test(Outage)?Sim$$' -v ./node/nodetest -args -seeds $(or $(SEEDS),20) -first $(or $(FIRST),1) -seed $(or $(SEED),0)
 
 .PHONY: life
 life: # hospital life with its mistakes on a virtual clock: SEEDS=n from FIRST on

@@ -111,10 +111,16 @@ type Layout struct {
 	Overhead     float64       `json:"overhead"`
 	Survives     place.Survive `json:"survives"`
 	StoredBytes  float64       `json:"storedBytes"` // at the end, with redundancy
-	// LineMbit is what the line of each site has to carry in the busiest hour, in 10^6 bits a second in each direction.
+	// LineMbit is the line that each site needs, in 10^6 bits a second in each direction. It carries
+	// the busiest hour, and a rebuild or the opening of an earlier study.
 	LineMbit float64 `json:"lineMbitPerSecond"`
-	// RepairDays is how long the ring makes again what a full node held, at the default repair.rate.
+	// RepairDays is the time to rebuild a full node on that line, at the default repair.rate.
 	RepairDays float64 `json:"repairDays"`
+	// DailyMbit is the busiest hour alone, and DailyRepairDays the time of a rebuild on such a line.
+	DailyMbit       float64 `json:"dailyMbitPerSecond"`
+	DailyRepairDays float64 `json:"dailyRepairDays"`
+	// OutageDays is how long the other sites can store without one site, at the end.
+	OutageDays float64 `json:"outageDays"`
 }
 
 // What a plan assumes beside what it was told.
@@ -160,7 +166,7 @@ func NewPlan(q PlanRequest) (*Plan, error) {
 	p.PeakCores = p.PeakMBSecond / 1e3 * p.Measurement.CPUPerGB
 	var missing error
 	for nodes := 1; nodes <= nodesMax && len(p.Layouts) < layoutsMax; nodes++ {
-		l, err := p.layout(q, nodes)
+		l, err := p.layout(q, nodes, year/(1+q.Growth))
 		switch {
 		case errors.Is(err, place.ErrCannotMeet):
 			missing = err // further nodes may do it
@@ -178,7 +184,7 @@ func NewPlan(q PlanRequest) (*Plan, error) {
 }
 
 // layout takes the geometry that a ring of so many nodes a site would choose, and what follows from it.
-func (p *Plan) layout(q PlanRequest, perSite int) (l Layout, err error) {
+func (p *Plan) layout(q PlanRequest, perSite int, lastYear float64) (l Layout, err error) {
 	var nodes []place.Node
 	for s := range q.Sites {
 		for i := range perSite {
@@ -197,9 +203,13 @@ func (p *Plan) layout(q PlanRequest, perSite int) (l Layout, err error) {
 	l.StoredBytes = p.CompressedBytes * l.Overhead
 	perNode := l.StoredBytes / float64(len(nodes))
 	l.DisksPerNode = int(math.Ceil(perNode / (q.DiskBytes * diskFull)))
-	l.RepairDays = perNode / float64(max(len(nodes)-1, 1)*repairRate) / 86400
 	if q.Sites > 1 {
-		l.LineMbit = p.PeakMBSecond * 8 * p.crossing(plan, q.Sites, perSite) / float64(q.Sites)
+		l.DailyMbit = p.PeakMBSecond * 8 * p.crossing(plan, q.Sites, perSite) / float64(q.Sites)
+	}
+	if l.DisksPerNode <= q.Disks {
+		ring := modelOf(nodes, q.Survive, perNode, lastYear/365/q.Ratio)
+		l.sizeDisks(ring, q, perNode)
+		l.sizeLine(ring, p.YearBytes/float64(q.StudiesPerYear)/q.Ratio)
 	}
 	return l, nil
 }
@@ -286,5 +296,9 @@ func (p *Plan) assume(q PlanRequest, mix string, perStudy float64) {
 	say("a node has up to %d disks of %.0f TB and %d cores; disks are filled to %.0f %%, cores to %.0f %%", q.Disks, q.DiskBytes/1e12, q.Cores, 100*diskFull, 100*coresBusy)
 	say("each study is read whole %d times, at any site", readsPerStudy)
 	say("storing and sealing cost %.1f CPU seconds a GB over %d sites, and one association stores %.0f MB/s (%s)", m.CPUPerGB, m.Sites, m.MBPerAssociation, m.From)
-	say("each node makes lost shards again at %d MiB/s (repair.rate)", repairRate>>20)
+	say("a node rebuilds at %d MiB/s (repair.rate), and four times as fast for packs in danger; a replacement takes 3 days to come", repairRate>>20)
+	if q.Sites > 1 {
+		say("the line lets a rebuild end in %d days if repair.rate does, and brings an earlier study in %d seconds", rebuildDays, openSeconds)
+		say("the disks leave room for the new studies of 14 days without a site")
+	}
 }

@@ -153,6 +153,23 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestPlannedLineCarriesTheRebuild(t *testing.T) {
+	p, err := NewPlan(PlanRequest{StudiesPerYear: 400_000, Sites: 3, Ratio: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range p.Layouts {
+		node := l.StoredBytes / float64(3*l.NodesPerSite)
+		if carried := (l.LineMbit - l.DailyMbit) * 1e6 / 8 * l.RepairDays * 86400; carried < node || l.OutageDays < 14 {
+			t.Errorf("%+v carries %g of a node's %g bytes", l, carried, node)
+		}
+	}
+	// A replacement makes 45 TB alone: in 31 days at repair.rate, and in about 348 at 12 Mbit/s.
+	if l := p.Layouts[1]; l.NodesPerSite != 2 || int(l.RepairDays) != 3+31 || l.DailyRepairDays < 335 || l.DailyRepairDays > 370 {
+		t.Errorf("3 x 2: %+v", l)
+	}
+}
+
 // Rates of another machine come from a report of its own.
 func TestPlanTakesRatesOfAReport(t *testing.T) {
 	r := NewReport([]string{"osteon"})

@@ -56,7 +56,7 @@ func (n *Node) openServers() (err error) {
 	n.alerts = newAlerts(n)
 	n.health = n.newReporter()
 	n.history = history.New(history.Config{
-		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks,
+		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks, Growth: n.assessor.Growth,
 		HotBytes: func() int64 { return n.archive.Warmer().Status().Bytes },
 	})
 	n.servers.Handle(n.openAdmin())

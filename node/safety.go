@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/node/auth"
 	"osteon/node/disks"
 	"osteon/node/safety"
@@ -36,6 +37,12 @@ func (n *Node) openSafety() {
 		Wanted: func(ctx context.Context, study string) (place.Survive, error) {
 			return n.archive.Ring().Wanted(ctx, study)
 		},
+		Intake: func(ctx context.Context) (room.Demand, int64, error) {
+			demand, err := n.archive.Ring().Demand(ctx)
+			journal := n.archive.Store().Journal().Stats()
+			return demand, journal.Bytes - journal.HotBytes, err
+		},
+		RepairLimit:  n.cfg.Repair.Rate,
 		RepairRate:   func() float64 { return n.archive.Repairer().Status().Rate },
 		Unrepairable: func(p *catalog.Pack) bool { return n.archive.Scrubber().IsUnrepairable(p) },
 		Damaged:      func() []place.PackID { return n.archive.Scrubber().DamagedPacks() },

@@ -48,13 +48,21 @@ func printPlan(w io.Writer, sites int, p *bench.Plan) {
 	fmt.Fprintf(w, "stored    %.1f TB in the end at a compression of %g to 1, before redundancy\n", p.CompressedBytes/1e12, p.Ratio)
 	fmt.Fprintf(w, "dense     packs would save about %.1f TB of that\n", p.DenseBytes/1e12)
 	fmt.Fprintf(w, "peak      %.1f MB/s arrive in the busiest hour and keep %.1f cores busy in all\n\n", p.PeakMBSecond, p.PeakCores)
-	t := newTable(w, "NODES", "DISKS A NODE", "DISKS", "STORED TB", "SHARDS", "SURVIVES", "BANDWIDTH PER SITE", "TIME TO REBUILD A NODE")
+	t := newTable(w, "NODES", "DISKS A NODE", "DISKS", "STORED TB", "SHARDS", "SURVIVES", "BANDWIDTH PER SITE", "TIME TO REBUILD A NODE", "ROOM WITHOUT A SITE")
 	for _, l := range p.Layouts {
 		t.row(fmt.Sprintf("%d x %d", sites, l.NodesPerSite), l.DisksPerNode, sites*l.NodesPerSite*l.DisksPerNode,
 			fmt.Sprintf("%.0f", l.StoredBytes/1e12), fmt.Sprintf("%s (%.2f)", l.Geometry, l.Overhead), l.Survives,
-			fmt.Sprintf("%.0f Mbit/s", l.LineMbit), fmt.Sprintf("%.1f days", l.RepairDays))
+			fmt.Sprintf("%.0f Mbit/s", l.LineMbit), fmt.Sprintf("%.1f days", l.RepairDays),
+			choose(sites > 1, fmt.Sprintf("%.0f days", l.OutageDays), "-"))
 	}
 	t.flush()
+	if sites > 1 {
+		fmt.Fprintln(w)
+		for _, l := range p.Layouts {
+			fmt.Fprintf(w, "%d x %d needs %.1f Mbit/s for its daily work. On such a line, a node's rebuild takes at least %.0f days.\n",
+				sites, l.NodesPerSite, l.DailyMbit, l.DailyRepairDays)
+		}
+	}
 	fmt.Fprintln(w, "\nThis assumes that")
 	for _, a := range p.Assumptions {
 		fmt.Fprintf(w, "- %s\n", a)

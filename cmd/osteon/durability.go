@@ -13,9 +13,9 @@ import (
 
 type durabilityCmd struct {
 	NodeLoss    float64       `help:"Probability that a node loses its disk within a year. Default: 0.04." placeholder:"P"`
-	NodeRepair  time.Duration `help:"Time to rebuild a lost node's data. Default: the measured time, or 72h if there is none." placeholder:"TIME"`
+	NodeRepair  time.Duration `help:"Time to rebuild a lost node's data. Default: the time to transfer it, plus 72h unless other nodes are known to take it." placeholder:"TIME"`
 	SiteLoss    float64       `help:"Probability that a site is destroyed within a year. Default: 0.001." placeholder:"P"`
-	SiteRebuild time.Duration `help:"Time to rebuild a lost site's data. Default: 336h (14 days)." placeholder:"TIME"`
+	SiteRebuild time.Duration `help:"Time to rebuild a lost site's data. Default: the time to transfer it, plus 14 days." placeholder:"TIME"`
 }
 
 func (c durabilityCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {

@@ -67,6 +67,13 @@ func printWhatIf(w io.Writer, r safety.WhatIfReport) {
 		}
 	}
 	fmt.Fprintf(w, "stores      %s\n", storesPhrase[r.Stores])
+	if room := r.Room; room != nil {
+		fmt.Fprintf(w, "room        %s of new studies after repair", term.Bytes(room.Bytes))
+		if room.Days != nil {
+			fmt.Fprintf(w, ": %.1f days at %s a day", *room.Days, term.Bytes(room.BytesPerDay))
+		}
+		fmt.Fprintln(w)
+	}
 	fmt.Fprintf(w, "commitment  %s\n", choose(r.Commits, "succeeds", "waits until nodes are back"))
 	fmt.Fprintf(w, "quorum      %s\n", choose(r.Quorum, "kept", "lost: studies are not sealed and settings cannot change"))
 	fmt.Fprintln(w, "\nDuring that outage:")

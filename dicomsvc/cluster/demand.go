@@ -38,23 +38,42 @@ type measuredDemand struct {
 // the catalog, so all nodes agree on it, also after a restore. A failed measurement must not stop
 // repair: it is reported as a job's failure, and the last one stays in force.
 func (v *View) Reserve(ctx context.Context, nodes []place.Node) room.Reserve {
-	d, cat, now := v.demand, v.cfg.Catalog.Reader, orStill(v.cfg.Now)()
+	d := v.demand
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	err := v.measureDemand(ctx, false)
+	reserve, isAmple := d.Largest(nodes)
+	if !isAmple {
+		err = v.measureDemand(ctx, true)
+		reserve = d.Reserve(nodes, v.Survive())
+	}
+	v.Jobs().Report(ctx, "measure the daily intake", err)
+	return reserve
+}
+
+// Demand returns the measurement from which Reserve follows.
+func (v *View) Demand(ctx context.Context) (room.Demand, error) {
+	v.demand.mu.Lock()
+	defer v.demand.mu.Unlock()
+	err := v.measureDemand(ctx, true)
+	return v.demand.Demand, err
+}
+
+// measureDemand renews an old measurement. The caller holds its lock.
+func (v *View) measureDemand(ctx context.Context, withIntake bool) error {
+	d, cat, now := v.demand, v.cfg.Catalog.Reader, orStill(v.cfg.Now)()
 	last, err := cat.LastPack(ctx)
 	if err == nil && (now.Sub(d.at).Abs() >= demandKept || last-d.last > d.last/10) {
 		d.at, d.last, d.hasIntake = now, last, false
 		d.failed = d.measureHeld(ctx, cat)
 	}
-	reserve, isAmple := d.Largest(nodes)
-	if !isAmple {
-		if !d.hasIntake {
-			d.hasIntake, d.failed = true, errors.Join(d.failed, d.measureIntake(ctx, cat))
-		}
-		reserve = d.Reserve(nodes, v.Survive())
+	if withIntake && !d.hasIntake {
+		d.hasIntake, d.failed = true, errors.Join(d.failed, d.measureIntake(ctx, cat))
 	}
-	v.Jobs().Report(ctx, "measure the daily intake", errors.Join(err, d.failed))
-	return reserve
+	if ctx.Err() != nil { // the next caller must not inherit this one's error
+		d.at = time.Time{}
+	}
+	return errors.Join(err, d.failed)
 }
 
 func (d *measuredDemand) measureHeld(ctx context.Context, r *catalog.Reader) error {
@@ -70,16 +89,16 @@ func (d *measuredDemand) measureHeld(ctx context.Context, r *catalog.Reader) err
 }
 
 func (d *measuredDemand) measureIntake(ctx context.Context, r *catalog.Reader) error {
-	perDay, err := arrivals(ctx, r)
+	perDay, age, err := arrivals(ctx, r)
 	if err == nil {
-		d.PerDay = perDay
+		d.PerDay, d.Age = perDay, age
 	}
 	return err
 }
 
 // arrivals estimates the stored bytes of new studies in a day. A pack counts by the date of its
 // study, so a reseal is no arrival.
-func arrivals(ctx context.Context, r *catalog.Reader) (perDay int64, err error) {
+func arrivals(ctx context.Context, r *catalog.Reader) (perDay int64, oldest time.Duration, err error) {
 	now, err1 := r.Time(ctx)
 	last, err2 := r.LastPack(ctx)
 	err = errors.Join(err1, err2)
@@ -95,7 +114,6 @@ func arrivals(ctx context.Context, r *catalog.Reader) (perDay int64, err error) 
 		return p == nil || now.Sub(p.SealedAt) < demandWeeks*week
 	})
 	var weeks [demandWeeks]int64
-	var oldest time.Duration
 	if old > 0 {
 		oldest = demandWeeks * week
 	}
@@ -109,14 +127,14 @@ func arrivals(ctx context.Context, r *catalog.Reader) (perDay int64, err error) 
 		if errors.Is(failed, catalog.ErrNotFound) {
 			continue
 		} else if failed != nil {
-			return 0, failed
+			return 0, 0, failed
 		}
 		age := max(0, now.Sub(study.Last))
 		if oldest = max(oldest, age); age < demandWeeks*week {
 			weeks[age/week] += int64(step) * p.StreamBytes
 		}
 	}
-	return usualDay(weeks, oldest), err
+	return usualDay(weeks, oldest), oldest, err
 }
 
 // usualDay returns a day of the middle week, which ignores one burst or holiday. An archive that is

@@ -5,12 +5,15 @@
 //   - New packs leave the journal its room above that.
 //   - Repair and other background work leave a Reserve for the new packs of 14 days.
 //
+// A Model forecasts what these rules leave in an outage, and what a rebuild takes.
+//
 // The package is arithmetic. It keeps no state and does no I/O.
 package room
 
 import (
 	"math/bits"
 	"slices"
+	"time"
 
 	"osteon/erasure/place"
 )
@@ -74,6 +77,8 @@ func (d Disk) ForShards() int64 {
 type Demand struct {
 	// PerDay is the bytes of new studies in a day, compressed and without parity.
 	PerDay int64
+	// Age is how long the archive has received studies, as far as PerDay goes back.
+	Age time.Duration
 	// Held is the bytes of shards on each disk.
 	Held map[place.DiskID]int64
 }

@@ -70,6 +70,7 @@ var scopes = map[string]scope{
 	"catalogs":         {true, "The nodes whose catalogs agree give correct answers."},
 	"commitment":       {true, "Scanners keep their images until the ring confirms them."},
 	"commitment floor": {true, worksAsUsual},
+	"capacity":         {true, "Stored images are not affected."},
 	"witness":          {true, worksAsUsual},
 	"deletions":        {true, worksAsUsual},
 	"retention rules":  {true, worksAsUsual},

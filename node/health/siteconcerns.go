@@ -6,8 +6,8 @@ import (
 	"osteon/node/safety"
 )
 
-// siteConcerns reports a missing witness, a lowered floor for Storage Commitment, and requests that
-// an outage holds up.
+// siteConcerns reports a missing witness, too little room for an outage, a lowered floor for Storage
+// Commitment, and requests that an outage holds up.
 func (rep *Reporter) siteConcerns(ctx context.Context) (list []Finding) {
 	warn := func(check string, a *safety.Advice) {
 		list = append(list, Finding{Check: check, Health: HealthWarn, Found: a.Found, Remedy: a.Remedy})
@@ -20,6 +20,9 @@ func (rep *Reporter) siteConcerns(ctx context.Context) (list []Finding) {
 		list = append(list, Finding{Check: "witness", Health: HealthGood, Found: found})
 	default:
 		warn("witness", m.Advice)
+	}
+	if a := rep.cfg.Assessor.Outlook(); a != nil {
+		warn("capacity", a)
 	}
 	floor := rep.cfg.Assessor.Floor()
 	if floor.Lowered != nil {

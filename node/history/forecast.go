@@ -40,7 +40,8 @@ func thin(history []Point, p Point) []Point {
 	return kept
 }
 
-// A Forecast continues the average growth of a site over its last 30 days.
+// A Forecast continues what new studies add to a site. If the used space grew faster in the last 30
+// days, it continues that growth.
 type Forecast struct {
 	// Days is the length of the history that the forecast rests on.
 	Days         float64 `json:"days"`
@@ -50,7 +51,7 @@ type Forecast struct {
 }
 
 // forecast returns nil if the last 30 days of the history cover less than a day.
-func forecast(history []Point) *Forecast {
+func forecast(history []Point, arrivals float64) *Forecast {
 	if len(history) == 0 {
 		return nil
 	}
@@ -60,7 +61,7 @@ func forecast(history []Point) *Forecast {
 	if days < 1 {
 		return nil
 	}
-	growth := float64(last.Used-first.Used) / days
+	growth := max(arrivals, float64(last.Used-first.Used)/days)
 	f := &Forecast{Days: days, GrowthPerDay: int64(growth)}
 	if left := float64(last.room()) / growth * float64(day); growth > 0 && left <= float64(horizon) {
 		f.Full = last.At.Add(time.Duration(left)).Truncate(time.Second)

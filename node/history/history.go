@@ -7,19 +7,22 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
 	"osteon/erasure"
+	"osteon/erasure/place"
 	"osteon/node/member"
 )
 
 // edition is the first edition whose nodes write the capacity file.
 const edition = 5
 
-// Config is the input of New. All fields are required.
+// Config is the input of New. All fields but Growth are required.
 type Config struct {
 	Member *member.Member
 	Stats  *load.Stats
 	// Disks lists this node's disks. HotBytes is the size of its hot copies, which count as free.
 	Disks    func() []erasure.DiskStatus
 	HotBytes func() int64
+	// Growth returns the bytes that new studies add to each site in a day.
+	Growth func(context.Context) (map[place.SiteID]float64, error)
 }
 
 // A History holds the records of one node. It is safe for concurrent use.
@@ -42,6 +45,7 @@ func New(cfg Config) *History {
 	}}
 	h.Traffic = newTraffic(ring, cfg.Stats, m.Env().Now)
 	h.Capacity = openCapacity(ring, m.Env(), m.Path(capacityFile), func() bool { return m.Catalog().Reached(edition) })
+	h.Capacity.growth = cfg.Growth
 	m.Handle(member.CallHistory, ring.serve)
 	return h
 }

@@ -51,9 +51,8 @@ func (n *Node) shrink(percent int64) {
 	n.Disk.measure.Store(&measure)
 }
 
-// scan stores and seals a new study that does not compress.
-func (s *scenario) scan(at string, bytes int) *object {
-	s.Helper()
+// noise makes a new study that does not compress.
+func (s *scenario) noise(bytes int) *object {
 	s.load.next++
 	o := &object{study: fmt.Sprint("2.25.9", s.load.next), uid: fmt.Sprint("2.25.7.", s.load.next), number: 1}
 	o.series = o.study + ".1"
@@ -68,8 +67,13 @@ func (s *scenario) scan(at string, bytes int) *object {
 	o.data = sure(d.Encode(nil, objectSyntax))
 	o.digest = sha256.Sum256(o.data)
 	o.version = catalog.VersionOf(o.uid, objectSyntax, o.digest)
-	s.load.remember(o, nil)
-	n := s.node(at).Node()
+	return s.load.remember(o, nil)
+}
+
+// scan stores and seals such a study.
+func (s *scenario) scan(at string, bytes int) *object {
+	s.Helper()
+	o, n := s.noise(bytes), s.node(at).Node()
 	if result, err := putObject(s.Context(), n, o); err != nil || result.Spooled {
 		s.Fatalf("store at %s: spooled %t, %v", at, result.Spooled, err)
 	}

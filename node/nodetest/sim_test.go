@@ -58,23 +58,34 @@ func (c *coverage) of(seed uint64) func(string) {
 // afterwards. `make sim SEEDS=n`, or SEED=x for one.
 func TestSim(t *testing.T) {
 	t.Parallel()
+	eachSeed(t, func(t *testing.T, seed uint64, sometimes func(string)) {
+		opt := drawOptions(seed)
+		opt.setForms(formsOf(seed))
+		newSimulation(t, opt, sometimes).run()
+	}).report(t, mustReach)
+}
+
+// A seedTest runs one seed in virtual time.
+type seedTest func(t *testing.T, seed uint64, sometimes func(string))
+
+func eachSeed(t *testing.T, run seedTest) *coverage {
 	cover := &coverage{in: map[string]map[uint64]int{}}
 	t.Run("seeds", func(t *testing.T) {
 		if *seedFlag > 0 {
-			t.Run(fmt.Sprint(*seedFlag), func(t *testing.T) { simulate(t, *seedFlag, cover) })
+			t.Run(fmt.Sprint(*seedFlag), func(t *testing.T) { simulate(t, *seedFlag, cover, run) })
 			return
 		}
 		for seed := *firstFlag; seed < *firstFlag+uint64(*seedsFlag); seed++ {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
-				simulate(t, seed, cover)
+				simulate(t, seed, cover, run)
 			})
 		}
 	})
-	cover.report(t)
+	return cover
 }
 
-func (c *coverage) report(t *testing.T) {
+func (c *coverage) report(t *testing.T, mustReach map[string]int) {
 	for _, state := range slices.Sorted(maps.Keys(c.in)) {
 		times := 0
 		for _, n := range c.in[state] {
@@ -121,18 +132,14 @@ var mustReach = map[string]int{
 	"two versions stored at two nodes at once": 3,
 }
 
-func simulate(t *testing.T, seed uint64, cover *coverage) {
+func simulate(t *testing.T, seed uint64, cover *coverage, run seedTest) {
 	alarm := time.AfterFunc(seedTimeMax, func() {
 		buf := make([]byte, 16<<20)
 		fmt.Fprintf(os.Stderr, "seed %d does not end\n%s\n", seed, buf[:runtime.Stack(buf, true)])
 		os.Exit(1)
 	})
 	defer alarm.Stop()
-	synctest.Test(t, func(t *testing.T) {
-		opt := drawOptions(seed)
-		opt.setForms(formsOf(seed))
-		newSimulation(t, opt, cover.of(seed)).run()
-	})
+	synctest.Test(t, func(t *testing.T) { run(t, seed, cover.of(seed)) })
 }
 
 // simulation is one seed.

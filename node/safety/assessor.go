@@ -1,11 +1,13 @@
 package safety
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"sync/atomic"
 
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -22,6 +24,10 @@ type AssessorConfig struct {
 	Wanted func(ctx context.Context, study string) (place.Survive, error)
 	// RepairRate returns the bytes a second at which this node has rebuilt shards, or 0.
 	RepairRate func() float64
+	// RepairLimit is the setting repair.rate. Default: 16 MiB.
+	RepairLimit int64
+	// Intake returns what the ring receives, and the unsealed bytes in this node's journal. It may be nil.
+	Intake func(context.Context) (_ room.Demand, unsealed int64, _ error)
 	// Unrepairable reports whether this node has found too few shards of a pack. It may be nil.
 	Unrepairable func(*catalog.Pack) bool
 	// Damaged lists, once each, the packs for which Unrepairable may be true. If it is nil, every
@@ -39,6 +45,9 @@ type Assessor struct {
 	repairRate   func() float64
 	unrepairable func(*catalog.Pack) bool
 	damaged      func() []place.PackID
+	repairLimit  int64
+	intake       func(context.Context) (room.Demand, int64, error)
+	outlook      atomic.Pointer[Advice]
 
 	few  atomic.Int64           // safetyFew
 	last atomic.Pointer[census] // nil: nobody has asked yet
@@ -49,6 +58,7 @@ func NewAssessor(cfg AssessorConfig) *Assessor {
 	as := &Assessor{
 		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack, damaged: cfg.Damaged,
 		versions: cfg.Versions, wantedOf: cfg.Wanted, repairRate: cfg.RepairRate, unrepairable: cfg.Unrepairable,
+		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake,
 	}
 	as.few.Store(safetyFew)
 	return as

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -92,8 +93,11 @@ func (as *Assessor) census(ctx context.Context, age time.Duration) (*census, err
 }
 
 // Run recounts a large archive until ctx ends: at intervals, and soon after a node has come or
-// gone.
+// gone. It also keeps the Outlook.
 func (as *Assessor) Run(ctx context.Context) {
+	var outlook sync.WaitGroup
+	defer outlook.Wait()
+	outlook.Go(func() { as.watchOutlook(ctx) })
 	var took time.Duration
 	as.member.Jobs().Run(ctx, nil, cluster.Job{Name: "assess the safety of stored data", Every: safetyTick, Step: func(ctx context.Context) error {
 		last := as.last.Load()

@@ -37,11 +37,11 @@ type Assumed struct {
 	NodeRepair  config.Duration `json:"node_repair"`
 	SiteLoss    float64         `json:"site_loss_a_year"`
 	SiteRebuild config.Duration `json:"site_rebuild"`
-	// Measured says that NodeRepair follows from the measured rate of repair and what the fullest node holds.
+	// Measured says that NodeRepair rests on the measured rate of repair.
 	Measured bool `json:"node_repair_measured"`
 }
 
-// repairNoticed is how long it takes until the repair of a dead node begins, where its rate is measured.
+// repairNoticed is how long it takes until the repair of a dead node begins, if other nodes can take its shards.
 const repairNoticed = 15 * time.Minute
 
 // DurabilityGroup is what is stored alike.
@@ -74,18 +74,6 @@ var notModelled = []string{
 	"failures with a common cause, such as a batch of disks, a power supply or a network",
 }
 
-// rebuildRate is how fast the shards of a lost node would be made again, in bytes a second, if every node made them as fast as this one did; 0 when
-// it has made none.
-func (as *Assessor) rebuildRate() float64 {
-	live := 0
-	for _, m := range DataNodes(as.topo.Placed()) {
-		if m.Live {
-			live++
-		}
-	}
-	return as.repairRate() * float64(max(1, live-1))
-}
-
 // Durability solves the durability model for every way in which packs lie over the sites now. Errors: ErrUsage for assumptions out
 // of bounds.
 func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport, error) {
@@ -96,16 +84,6 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 		return r, err
 	}
 	defer in.close()
-	loads, err := catalog.DiskLoads(ctx, in.now)
-	if err != nil {
-		return r, err
-	}
-	held := map[place.NodeID]int64{}
-	for slot, load := range loads {
-		if !in.lost[slot.Disk] {
-			held[slot.Node] += load.ReceivedBytes
-		}
-	}
 	err = in.each(ctx, func(s *stored) error {
 		spread := place.SpreadOf(s.geometry, s.placement, in.known.live)
 		key := fmt.Sprint(s.geometry, spread)
@@ -118,16 +96,19 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 		g.Packs += int(s.Packs)
 		if s.Packs == 0 {
 			g.Journalled++
-			for _, slot := range s.placement {
-				held[slot.Node] += s.ReceivedBytes()
-			}
 		}
 		return nil
 	})
 	if err != nil {
 		return r, err
 	}
-	r.Assumed = as.assume(a, held)
+	if r.Assumed, err = as.assume(ctx, a); err != nil {
+		return r, err
+	}
+	if a.NodeRepair == 0 && !r.Assumed.Measured {
+		r.NotModelled = append(slices.Clip(r.NotModelled),
+			"a line that is slower than repair.rate, until this node has rebuilt shards (see osteon bench plan)")
+	}
 	h := place.Hazards{
 		NodeLoss: r.Assumed.NodeLoss, NodeRepair: time.Duration(r.Assumed.NodeRepair),
 		SiteLoss: r.Assumed.SiteLoss, SiteRebuild: time.Duration(r.Assumed.SiteRebuild),
@@ -162,8 +143,8 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 	return r, nil
 }
 
-// assume fills in what was not asked for; held is what each node has, in bytes.
-func (as *Assessor) assume(a Assumed, held map[place.NodeID]int64) Assumed {
+// assume fills in what was not asked for.
+func (as *Assessor) assume(ctx context.Context, a Assumed) (Assumed, error) {
 	usual := place.UsualHazards()
 	if a.NodeLoss == 0 {
 		a.NodeLoss = usual.NodeLoss
@@ -171,18 +152,11 @@ func (as *Assessor) assume(a Assumed, held map[place.NodeID]int64) Assumed {
 	if a.SiteLoss == 0 {
 		a.SiteLoss = usual.SiteLoss
 	}
-	a.SiteRebuild = cmp.Or(a.SiteRebuild, config.Duration(usual.SiteRebuild))
-	a.Measured = false
-	if rate := as.rebuildRate(); a.NodeRepair == 0 && rate > 0 {
-		var most int64
-		for _, bytes := range held {
-			most = max(most, bytes)
-		}
-		a.Measured = true
-		a.NodeRepair = config.Duration(repairNoticed + time.Duration(float64(most)/rate*float64(time.Second)))
-	}
-	a.NodeRepair = cmp.Or(a.NodeRepair, config.Duration(usual.NodeRepair))
-	return a
+	rate := as.repairRate()
+	node, site, err := as.rebuildTimes(ctx, rate)
+	a.Measured = a.NodeRepair == 0 && rate > 0
+	a.NodeRepair, a.SiteRebuild = cmp.Or(a.NodeRepair, config.Duration(node)), cmp.Or(a.SiteRebuild, config.Duration(site))
+	return a, err
 }
 
 func describeSpread(g place.Geometry, spread place.Spread) *DurabilityGroup {

@@ -61,7 +61,7 @@ type SurviveReport struct {
 	Weakest []WeakStudy `json:"weakest"`
 	// Down are the nodes that do not answer.
 	Down []string `json:"down"`
-	// Advice lists weaknesses of the quorum and of Storage Commitment, with their remedies.
+	// Advice lists weaknesses of the quorum, of Storage Commitment and of the disk space, with their remedies.
 	Advice []Advice `json:"advice,omitempty"`
 }
 
@@ -101,6 +101,9 @@ func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, er
 		}
 	}
 	r.Advice = as.advice()
+	if a := as.Outlook(); a != nil {
+		r.Advice = append(r.Advice, *a)
+	}
 	in, err := as.inventory(ctx, nodes, 0)
 	if err != nil {
 		return r, err

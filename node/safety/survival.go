@@ -2,6 +2,7 @@ package safety
 
 import (
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 )
 
 // Survival gives, for each function of a ring, the strongest loss that the function survives from
@@ -110,18 +111,18 @@ func DataNodes(nodes []place.Node) []place.Node {
 	return out
 }
 
-// storesSurvive: after the loss two live nodes can still take a copy each.
+// storesSurvive: after the loss two live nodes with room can still take a copy each.
 func storesSurvive(nodes []place.Node, single bool) place.Survive {
 	need := 2
 	if single {
 		need = 1
 	}
-	return strongest(DataNodes(nodes), func(left []place.Node) bool { return len(left) >= need })
+	return strongest(room.Placeable(DataNodes(nodes)), func(left []place.Node) bool { return len(left) >= need })
 }
 
 // commitmentSurvives: after the loss new packs can still be placed so that they survive the floor.
 func commitmentSurvives(nodes []place.Node, floor place.Survive) place.Survive {
-	return strongest(DataNodes(nodes), func(left []place.Node) bool {
+	return strongest(room.Placeable(DataNodes(nodes)), func(left []place.Node) bool {
 		plan, err := place.Choose(left, floor, []byte("what if"))
 		return err == nil && plan.Survives.Meets(floor)
 	})

@@ -30,6 +30,8 @@ type WhatIfReport struct {
 
 	// Stores says how instances would be acknowledged: two-sites, spooled (two copies at one site), single or refused.
 	Stores string `json:"stores"`
+	// Room is missing if too few nodes are left, or if their space is unknown.
+	Room *Room `json:"room,omitempty"`
 	// Commits tells whether Storage Commitment of new instances would succeed, Quorum whether the ring could decide anything.
 	Commits bool `json:"commits"`
 	Quorum  bool `json:"quorum"`
@@ -155,7 +157,15 @@ func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost
 	voters := as.member.Voters()
 	r.Survives = as.RingSurvival(nodes, voters)
 	r.Survives.Data = weak
-	r.Stores = as.storesWith(nodes)
+	if r.Stores = as.storesWith(nodes); r.Stores != storesRefused {
+		m, err := as.model(ctx, nodes)
+		if err != nil {
+			return r, err
+		}
+		if r.Room = as.roomOf(m); r.Room != nil && r.Room.Bytes == 0 {
+			r.Stores, r.Survives.Stores, r.Survives.Commitment = storesRefused, place.SurviveLost, place.SurviveLost
+		}
+	}
 	r.Quorum, r.Commits = r.Survives.Quorum != place.SurviveLost, r.Survives.Commitment != place.SurviveLost
 	if plan, err := place.Choose(as.topo.Placed(), as.policy.Wanted(nodes), []byte("what if")); err == nil && place.Survives(plan.Geometry, plan.Placement, live) == place.SurviveLost {
 		unsealed = 0 // sealing would not help
@@ -283,7 +293,9 @@ func advise(r *WhatIfReport, unsealed int) []string {
 	if !r.Quorum {
 		add("add a node or a witness at another site to keep the quorum")
 	}
-	if r.Stores == storesRefused {
+	if r.Room != nil && r.Room.Short {
+		add("add disks at the sites that stay up; otherwise they refuse new images within 14 days")
+	} else if r.Stores == storesRefused {
 		add("add a data node; otherwise new images are refused, and scanners must keep them")
 	}
 	if r.Quorum && !r.Commits {

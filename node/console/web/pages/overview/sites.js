@@ -3,7 +3,7 @@
 import { get } from "../../lib/api.js";
 import { showDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
-import { bytes, count, list } from "../../lib/format.js";
+import { bytes, count, duration, list } from "../../lib/format.js";
 import { icon } from "../../lib/icons.js";
 import { load } from "../../lib/load.js";
 import { href } from "../../lib/route.js";
@@ -142,7 +142,7 @@ const receiving = {
  * @returns {Content}
  */
 function effects(report) {
-  const { readable, unreadable, survives } = report;
+  const { readable, unreadable, survives, room } = report;
   const lost = unreadable.instances > 0;
   const steps = advice(report);
   /** @type {(effect: [Tone, string, string?]) => Content} */
@@ -159,6 +159,8 @@ function effects(report) {
           : "The archive holds no images yet.")),
     facts([
       ["Receiving images", line(receiving[report.stores])],
+      ["Room for new studies", room
+        && `${bytes(room.bytes)}${room.days ? `, enough for ${duration(room.days * 86400)}` : ""}`],
       ["Confirming storage", line(report.commits ? ["good", "Continues"]
         : ["warn", "Waits", "scanners keep their images"])],
       ["Corrections and settings",
@@ -183,7 +185,8 @@ function advice(report) {
   const steps = [
     report.unreadable.instances > 0 && "Keep these nodes running until the overview shows these images as protected.",
     !report.quorum && "Add a node at another site. A small witness that only votes is enough.",
-    report.stores === "refused" && "Add a node that can take the second copy of new images.",
+    report.room?.short === true && "Add disks at the sites that stay up.",
+    report.stores === "refused" && !report.room && "Add a node that can take the second copy of new images.",
     report.quorum && !report.commits && "Check that scanners have room to keep their images for a while.",
   ].filter((step) => step !== false);
   return steps.length > 0 && away.length > 0 ? [`Bring back ${named("node", away)}.`] : steps;

@@ -1,0 +1,220 @@
+package room
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"osteon/erasure/place"
+)
+
+// A Model is a ring as every forecast sees it. It runs the ring's own placement on sample packs.
+// Its methods change nothing.
+type Model struct {
+	Nodes []place.Node
+	Want  place.Survive
+	Demand
+	// Packs is a sample of the stored packs. Held gives the true amounts.
+	Packs []Pack
+}
+
+// A Pack is a sample of what a ring holds.
+type Pack struct {
+	ID         place.PackID
+	Geometry   place.Geometry
+	Placement  place.Placement
+	ShardBytes int64
+}
+
+// Without returns the ring with some nodes down.
+func (m Model) Without(isDown func(place.Node) bool) Model {
+	m = m.clone()
+	for i, n := range m.Nodes {
+		m.Nodes[i].Live = n.Live && !isDown(n)
+	}
+	return m
+}
+
+func (m Model) clone() Model {
+	held := map[place.DiskID]int64{}
+	maps.Copy(held, m.Held)
+	m.Nodes, m.Held = slices.Clone(m.Nodes), held
+	return m
+}
+
+// add puts shards on a node of a clone.
+func (m Model) add(id place.NodeID, bytes float64) {
+	n := &m.Nodes[slices.IndexFunc(m.Nodes, func(n place.Node) bool { return n.ID == id })]
+	m.Held[n.Disk] += int64(bytes)
+	if n.Free > 0 {
+		n.Free = max(place.NoRoom, n.Free-int64(math.Ceil(bytes)))
+	}
+}
+
+// Growth returns the bytes that each node gets in a day.
+func (m Model) Growth() map[place.NodeID]float64 {
+	growth := shares(m.Nodes, m.Want)
+	for id := range growth {
+		growth[id] *= float64(m.PerDay)
+	}
+	return growth
+}
+
+// After returns the ring after so many days of new studies.
+func (m Model) After(days float64) Model {
+	m = m.clone()
+	m.fill(days * float64(m.PerDay))
+	return m
+}
+
+// fill seals up to so many bytes into a clone, and returns how many found room. The journals let go
+// of an image only if its pack survives as much as they do, so weaker packs do not count.
+func (m Model) fill(most float64) (sealed float64) {
+	roomy, _ := place.Choose(m.Nodes, m.Want, nil) // the loop meets the same error
+	for sealed < most {
+		nodes := Placeable(m.Nodes)
+		plan, err := place.Choose(nodes, m.Want, nil)
+		if err != nil || !plan.Survives.Meets(roomy.Survives) && !plan.Survives.Meets(place.SurviveSite) {
+			return sealed
+		}
+		step, shares := most-sealed, shares(nodes, m.Want)
+		for _, n := range nodes {
+			if n.Free > 0 && shares[n.ID] > 0 {
+				step = min(step, float64(n.Free)/shares[n.ID])
+			}
+		}
+		if math.IsInf(step, 1) {
+			return step
+		}
+		for id, share := range shares {
+			m.add(id, step*share)
+		}
+		sealed += step
+	}
+	return sealed
+}
+
+// Storable returns the bytes of new studies that the live nodes can take once repair has had its
+// part. It is infinite if their space is unknown.
+func (m Model) Storable(hasQuorum bool) float64 {
+	all, live := map[place.SiteID]bool{}, map[place.SiteID]bool{}
+	var journals []int64
+	for _, n := range m.Nodes {
+		if n.Data {
+			all[n.Site] = true
+		}
+	}
+	if m = m.clone(); hasQuorum {
+		m.repair(func(loss, place.Placement) {})
+	}
+	for _, n := range m.Nodes {
+		if n.Data && n.Live {
+			first := n.Free
+			if len(n.Disks) > 0 {
+				first = min(first, n.Disks[0].Free)
+			}
+			live[n.Site], journals = true, append(journals, first)
+		}
+	}
+	switch {
+	case len(journals) == 0:
+		return 0
+	case hasQuorum && (len(live) > 1 || len(all) == 1):
+		return m.fill(math.Inf(1))
+	}
+	// The images stay in the journals on the first disks, and one node may receive them all.
+	least := math.Inf(1)
+	for _, free := range journals {
+		if free > 0 {
+			least = min(least, float64(free-place.NoRoom))
+		}
+	}
+	if hasQuorum { // packs at the last site may take as much again
+		least /= 2
+	}
+	return least
+}
+
+// RidesOut reports whether so many bytes are the new studies of the reserve's 14 days, to the day.
+func (d Demand) RidesOut(storable float64) bool {
+	return storable > (reserveDays-0.5)*float64(d.PerDay)
+}
+
+// A loss is a sample pack with shards out of reach. Each of them stands for so many bytes.
+type loss struct {
+	Pack
+	away  []int
+	left  place.Placement // with empty slots for those
+	bytes float64
+}
+
+// losses returns the sample packs that lack shards. Together they stand for all that is out of reach.
+func (m Model) losses() (all []loss) {
+	reached, lost := map[place.DiskID]bool{}, place.Lost(m.Nodes)
+	for _, n := range m.Nodes {
+		reached[n.Disk] = n.Live
+		for _, d := range n.Disks {
+			reached[d.ID] = n.Live && !lost[d.ID]
+		}
+	}
+	var held, sampled float64
+	for disk, bytes := range m.Held {
+		if !reached[disk] {
+			held += float64(bytes)
+		}
+	}
+	for _, p := range m.Packs {
+		l := loss{Pack: p, left: slices.Clone(p.Placement), bytes: float64(max(1, p.ShardBytes))}
+		for i, slot := range p.Placement {
+			if !reached[slot.Disk] {
+				l.away, l.left[i], sampled = append(l.away, i), place.Slot{}, sampled+l.bytes
+			}
+		}
+		if len(l.away) > 0 {
+			all = append(all, l)
+		}
+	}
+	for i := range all {
+		all[i].bytes *= held / sampled
+	}
+	return all
+}
+
+// repair gives the lost shards to the nodes of a clone, down to their reserves. It tells done where
+// the shards of each pack are then.
+func (m Model) repair(done func(l loss, after place.Placement)) {
+	reserve := m.Reserve(m.Nodes, m.Want)
+	for _, l := range m.losses() {
+		var moves []place.Move
+		takers, spare := slices.Clone(m.Nodes), map[place.NodeID]float64{}
+		for i, n := range takers {
+			if spare[n.ID] = float64(cmp.Or(n.Free, math.MaxInt64) - reserve[n.ID]); spare[n.ID] <= 0 {
+				takers[i].Free = place.NoRoom
+			}
+		}
+		if len(l.away) <= l.Geometry.M {
+			moves = place.Moves(l.Geometry, l.Placement, l.away, takers, l.ID[:])
+		}
+		after := slices.Clone(l.left)
+		for _, move := range moves {
+			after[move.Index] = move.To
+		}
+		gains := !l.survives(l.left).Meets(l.survives(after))
+		for _, move := range moves {
+			to := move.To
+			if !gains && to.Site != l.Placement[move.Index].Site && place.Held(l.left, to.Node) > 0 {
+				after[move.Index] = place.Slot{}
+				continue
+			}
+			bytes := min(l.bytes, spare[to.Node])
+			spare[to.Node] -= bytes
+			m.add(to.Node, bytes)
+		}
+		done(l, after)
+	}
+}
+
+func (p Pack) survives(at place.Placement) place.Survive {
+	return place.Survives(p.Geometry, at, func(id place.NodeID) bool { return !id.IsZero() })
+}
