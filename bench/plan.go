@@ -299,6 +299,6 @@ func (p *Plan) assume(q PlanRequest, mix string, perStudy float64) {
 	say("a node rebuilds at %d MiB/s (repair.rate), and four times as fast for packs in danger; a replacement takes 3 days to come", repairRate>>20)
 	if q.Sites > 1 {
 		say("the line lets a rebuild end in %d days if repair.rate does, and brings an earlier study in %d seconds", rebuildDays, openSeconds)
-		say("the disks leave room for the new studies of 14 days without a site")
+		say("the disks leave room for the new studies of 14 days without a site; a ring of two sites has a witness")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"osteon/dicomsvc/fhir"
+	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/history"
@@ -56,7 +57,8 @@ func (n *Node) openServers() (err error) {
 	n.alerts = newAlerts(n)
 	n.health = n.newReporter()
 	n.history = history.New(history.Config{
-		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks, Growth: n.assessor.Growth,
+		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks,
+		Growth:   func(site place.SiteID) float64 { return n.assessor.Outlook().Growth[site] },
 		HotBytes: func() int64 { return n.archive.Warmer().Status().Bytes },
 	})
 	n.servers.Handle(n.openAdmin())

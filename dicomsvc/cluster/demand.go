@@ -45,7 +45,7 @@ func (v *View) Reserve(ctx context.Context, nodes []place.Node) room.Reserve {
 	reserve, isAmple := d.Largest(nodes)
 	if !isAmple {
 		err = v.measureDemand(ctx, true)
-		reserve = d.Reserve(nodes, v.Survive())
+		reserve = d.Reserve(nodes, room.Strongest(nodes, v.Survive(), v.SurviveByRules()...))
 	}
 	v.Jobs().Report(ctx, "measure the daily intake", err)
 	return reserve

@@ -47,9 +47,14 @@ func (m Model) clone() Model {
 func (m Model) add(id place.NodeID, bytes float64) {
 	n := &m.Nodes[slices.IndexFunc(m.Nodes, func(n place.Node) bool { return n.ID == id })]
 	m.Held[n.Disk] += int64(bytes)
-	if n.Free > 0 {
-		n.Free = max(place.NoRoom, n.Free-int64(math.Ceil(bytes)))
+	if n.Free == 0 {
+		return
 	}
+	left := max(place.NoRoom, n.Free-int64(math.Ceil(bytes)))
+	if n.Disks = slices.Clone(n.Disks); len(n.Disks) > 0 { // the first disk gets its part
+		n.Disks[0].Free = int64(math.Ceil(float64(n.Disks[0].Free) * float64(left) / float64(n.Free)))
+	}
+	n.Free = left
 }
 
 // Growth returns the bytes that each node gets in a day.
@@ -98,42 +103,33 @@ func (m Model) fill(most float64) (sealed float64) {
 // Storable returns the bytes of new studies that the live nodes can take once repair has had its
 // part. It is infinite if their space is unknown.
 func (m Model) Storable(hasQuorum bool) float64 {
-	all, live := map[place.SiteID]bool{}, map[place.SiteID]bool{}
-	var journals []int64
-	for _, n := range m.Nodes {
-		if n.Data {
-			all[n.Site] = true
-		}
-	}
 	if m = m.clone(); hasQuorum {
 		m.repair(func(loss, place.Placement) {})
 	}
+	// Images that stay in the journals fill the first disks, and one node may receive them all.
+	sites, journal := map[place.SiteID]bool{}, math.Inf(1)
 	for _, n := range m.Nodes {
-		if n.Data && n.Live {
-			first := n.Free
-			if len(n.Disks) > 0 {
-				first = min(first, n.Disks[0].Free)
-			}
-			live[n.Site], journals = true, append(journals, first)
+		if !n.Data || !n.Live {
+			continue
+		}
+		first := n.Free
+		if len(n.Disks) > 0 {
+			first = min(first, n.Disks[0].Free)
+		}
+		if sites[n.Site] = true; first > 0 {
+			journal = min(journal, float64(first-place.NoRoom))
 		}
 	}
+	plan, err := place.Choose(m.Nodes, m.Want, nil)
 	switch {
-	case len(journals) == 0:
+	case len(sites) == 0:
 		return 0
-	case hasQuorum && (len(live) > 1 || len(all) == 1):
-		return m.fill(math.Inf(1))
+	case !hasQuorum || err != nil:
+		return journal
+	case len(sites) > 1 && !plan.Survives.Meets(place.SurviveSite): // the packs do not free the journals
+		return journal / 2
 	}
-	// The images stay in the journals on the first disks, and one node may receive them all.
-	least := math.Inf(1)
-	for _, free := range journals {
-		if free > 0 {
-			least = min(least, float64(free-place.NoRoom))
-		}
-	}
-	if hasQuorum { // packs at the last site may take as much again
-		least /= 2
-	}
-	return least
+	return m.fill(math.Inf(1))
 }
 
 // RidesOut reports whether so many bytes are the new studies of the reserve's 14 days, to the day.
@@ -147,15 +143,17 @@ type loss struct {
 	away  []int
 	left  place.Placement // with empty slots for those
 	bytes float64
+	// isOrdered is set if one of them only leaves a node that drains, or a disk that is retired.
+	isOrdered bool
 }
 
 // losses returns the sample packs that lack shards. Together they stand for all that is out of reach.
 func (m Model) losses() (all []loss) {
-	reached, lost := map[place.DiskID]bool{}, place.Lost(m.Nodes)
+	reached, leaves := map[place.DiskID]bool{}, map[place.DiskID]bool{}
 	for _, n := range m.Nodes {
-		reached[n.Disk] = n.Live
-		for _, d := range n.Disks {
-			reached[d.ID] = n.Live && !lost[d.ID]
+		for _, d := range append([]place.Disk{{ID: n.Disk}}, n.Disks...) {
+			leaves[d.ID] = n.Draining || d.Leaving && !d.Lost
+			reached[d.ID] = n.Live && !d.Lost && !leaves[d.ID]
 		}
 	}
 	var held, sampled float64
@@ -169,6 +167,7 @@ func (m Model) losses() (all []loss) {
 		for i, slot := range p.Placement {
 			if !reached[slot.Disk] {
 				l.away, l.left[i], sampled = append(l.away, i), place.Slot{}, sampled+l.bytes
+				l.isOrdered = l.isOrdered || leaves[slot.Disk]
 			}
 		}
 		if len(l.away) > 0 {
@@ -193,14 +192,14 @@ func (m Model) repair(done func(l loss, after place.Placement)) {
 				takers[i].Free = place.NoRoom
 			}
 		}
-		if len(l.away) <= l.Geometry.M {
+		if len(l.away) <= l.Geometry.M || l.isOrdered {
 			moves = place.Moves(l.Geometry, l.Placement, l.away, takers, l.ID[:])
 		}
 		after := slices.Clone(l.left)
 		for _, move := range moves {
 			after[move.Index] = move.To
 		}
-		gains := !l.survives(l.left).Meets(l.survives(after))
+		gains := l.isOrdered || !l.survives(l.left).Meets(l.survives(after))
 		for _, move := range moves {
 			to := move.To
 			if !gains && to.Site != l.Placement[move.Index].Site && place.Held(l.left, to.Node) > 0 {

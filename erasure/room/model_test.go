@@ -29,6 +29,11 @@ func siteA(n place.Node) bool     { return n.Site == "a" }
 func firstNode(n place.Node) bool { return n.ID[0] == 1 }
 
 func TestStorableWithoutASite(t *testing.T) {
+	draining, smallFirst := ringOf(4, 1, "site", 100, 800), ringOf(2, 2, "site", 750, 200)
+	draining.Nodes[3].Draining, draining.Nodes[3].Cordoned = true, true
+	for i, n := range smallFirst.Nodes {
+		smallFirst.Nodes[i].Disks = []place.Disk{{ID: n.Disk, Free: 2 * tb}}
+	}
 	for _, tt := range []struct {
 		name      string
 		ring      Model
@@ -42,10 +47,12 @@ func TestStorableWithoutASite(t *testing.T) {
 		{"90 days later", ringOf(3, 2, "", 915, 35).After(90), true, 5},
 		{"full", ringOf(3, 2, "", 950, 0), true, 0},
 		{"only the journals", ringOf(2, 2, "site", 750, 200), false, 200},
+		{"only the first disks, later", smallFirst.After(401), false, 0},
+		{"a witness keeps the seals going", smallFirst, true, 19},
+		{"a drain takes its part", draining, true, 700},
 	} {
-		want := tt.days
-		if got := tt.ring.Without(siteA).Storable(tt.hasQuorum) / tb; math.Abs(got-want) > want/50 {
-			t.Errorf("%s: room for %.1f TB, want %.0f", tt.name, got, want)
+		if got := tt.ring.Without(siteA).Storable(tt.hasQuorum) / tb; math.Abs(got-tt.days) > tt.days/50 {
+			t.Errorf("%s: room for %.1f TB, want %.0f", tt.name, got, tt.days)
 		}
 	}
 }

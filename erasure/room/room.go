@@ -97,6 +97,19 @@ func (d Demand) Reserve(nodes []place.Node, want place.Survive) Reserve {
 	return r
 }
 
+// Strongest returns the protection for which room is kept: that of the ring, or of a stronger rule.
+func Strongest(nodes []place.Node, want place.Survive, rules ...place.Survive) place.Survive {
+	if want == place.SurviveAuto {
+		want = place.Best(nodes)
+	}
+	for _, rule := range rules {
+		if rule.Meets(want) {
+			want = rule
+		}
+	}
+	return want
+}
+
 // Largest returns the upper bounds of the reserves, which do not depend on PerDay. If isAmple, each
 // node has twice as much room, so the caller need not measure PerDay.
 func (d Demand) Largest(nodes []place.Node) (r Reserve, isAmple bool) {

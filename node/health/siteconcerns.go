@@ -21,7 +21,7 @@ func (rep *Reporter) siteConcerns(ctx context.Context) (list []Finding) {
 	default:
 		warn("witness", m.Advice)
 	}
-	if a := rep.cfg.Assessor.Outlook(); a != nil {
+	if a := rep.cfg.Assessor.Outlook().Advice; a != nil {
 		warn("capacity", a)
 	}
 	floor := rep.cfg.Assessor.Floor()

@@ -87,7 +87,7 @@ type Capacity struct {
 	env     config.Env
 	path    string
 	maySave func() bool
-	growth  func(context.Context) (map[place.SiteID]float64, error) // may be nil
+	growth  func(place.SiteID) float64 // may be nil
 
 	mu      sync.Mutex
 	record  record
@@ -138,21 +138,12 @@ func (c *Capacity) Report(ctx context.Context) CapacityReport {
 			bySite[r.node.Site] = append(bySite[r.node.Site], r)
 		}
 	}
-	var arrivals map[place.SiteID]float64
-	if c.growth != nil {
-		var err error
-		if arrivals, err = c.growth(ctx); err != nil {
-			c.env.Log.Warn("the daily intake cannot be measured; the forecast uses the last one", "err", err)
-		}
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.env.Now().UTC().Truncate(time.Second)
 	report := CapacityReport{Sites: []SiteCapacity{}, Warning: c.warning}
 	for _, site := range slices.Sorted(maps.Keys(bySite)) {
-		s := c.measureSite(site, bySite[site], now)
-		s.Forecast = forecast(s.History, arrivals[site])
-		report.Sites = append(report.Sites, s)
+		report.Sites = append(report.Sites, c.measureSite(site, bySite[site], now))
 	}
 	c.record.expire(now)
 	return report
@@ -183,5 +174,10 @@ func (c *Capacity) measureSite(site place.SiteID, replies []reply, now time.Time
 		c.record.Sites[site] = thin(c.record.Sites[site], Point{At: now, Space: s.Space})
 	}
 	s.History = append([]Point{}, c.record.Sites[site]...)
+	var arrivals float64
+	if c.growth != nil {
+		arrivals = c.growth(site)
+	}
+	s.Forecast = forecast(s.History, arrivals)
 	return s
 }

@@ -21,8 +21,8 @@ type Config struct {
 	// Disks lists this node's disks. HotBytes is the size of its hot copies, which count as free.
 	Disks    func() []erasure.DiskStatus
 	HotBytes func() int64
-	// Growth returns the bytes that new studies add to each site in a day.
-	Growth func(context.Context) (map[place.SiteID]float64, error)
+	// Growth returns the bytes that new studies add to a site in a day.
+	Growth func(place.SiteID) float64
 }
 
 // A History holds the records of one node. It is safe for concurrent use.

@@ -95,9 +95,7 @@ func TestForecastForgetsAnOldMigration(t *testing.T) {
 func TestDensePassDoesNotHideTheDate(t *testing.T) {
 	w := newWorld()
 	c := w.open(true)
-	c.growth = func(context.Context) (map[place.SiteID]float64, error) {
-		return map[place.SiteID]float64{"a": 10 * gb}, nil
-	}
+	c.growth = func(place.SiteID) float64 { return 10 * gb }
 	c.Report(t.Context())
 	w.answers[1].Space.Used -= 50 * gb
 	if f := w.grow(t, c, 2).Sites[0].Forecast; f.GrowthPerDay != 10*gb || !f.Full.Equal(start.Add(175*day)) {

@@ -42,7 +42,7 @@ func TestWarningComes90DaysBeforeTheDisksAreTooFull(t *testing.T) {
 			found := getFromAdmin[health.Checkup](t, a, "/v1/nodes/a1/doctor").Findings
 			i := slices.IndexFunc(found, func(f health.Finding) bool { return f.Check == "capacity" })
 			if (i >= 0) != (tt.want != "") || i >= 0 && !strings.HasPrefix(found[i].Found, tt.want) {
-				t.Errorf("with %d MiB: got %+v, want %q", tt.room, a.Node().Assessor().Outlook(), tt.want)
+				t.Errorf("with %d MiB: got %+v, want %q", tt.room, a.Node().Assessor().Outlook().Advice, tt.want)
 			}
 			r := sure(a.Node().Assessor().WhatIf(t.Context(), []string{"c"}, nil, nil))
 			if days := *r.Room.Days; days > float64(tt.room) || days < 0.75*float64(tt.room) || (len(r.First) > 0) != (days < 13.5) {

@@ -9,6 +9,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/node/safety"
 )
 
@@ -42,6 +43,7 @@ type outage struct {
 	rng       *rand.Rand
 	sometimes func(string)
 	sites     int
+	nodes     []*Node // without a witness
 }
 
 func newOutage(t *testing.T, seed uint64, sometimes func(string)) *outage {
@@ -53,11 +55,17 @@ func newOutage(t *testing.T, seed uint64, sometimes func(string)) *outage {
 	opt.segment, opt.hot = 32<<10, 0 // the disks shrink after the start
 	o := &outage{rng: rng, sometimes: sometimes, sites: shape[0]}
 	o.scenario = buildScenario(t, opt, func(cfg *config.Config) { cfg.Seal.Anew = config.Duration(outageGrace) })
-	for len(o.load.order) < 12 || slices.ContainsFunc(o.ring.Nodes(), func(n *Node) bool { return n.shardBytes() < 20*outageStudy }) {
+	o.nodes = o.ring.Nodes()
+	if o.sites == 2 && rng.IntN(2) == 0 {
+		sure(o.ring.enrol(t.Context(), member.JoinRequest{NodeName: "w1", Site: "w", Witness: true})).Start()
+		o.ring.AwaitReady()
+		sometimes("witness")
+	}
+	for len(o.load.order) < 12 || slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.shardBytes() < 20*outageStudy }) {
 		o.scan(o.any().Name, 2*outageStudy+2*rng.IntN(outageStudy))
 	}
 	least := 50 + rng.Int64N(35)
-	for _, n := range o.ring.Nodes() {
+	for _, n := range o.nodes {
 		percent := least + rng.Int64N(91-least)
 		o.ring.Logf("the disk of %s is %d %% full with %d bytes", n.Name, percent, n.shardBytes())
 		n.shrink(percent)
@@ -66,7 +74,9 @@ func newOutage(t *testing.T, seed uint64, sometimes func(string)) *outage {
 	return o
 }
 
-func (o *outage) any() *Node { return pick(o.rng, o.load.running()...) }
+func (o *outage) any() *Node {
+	return pick(o.rng, slices.DeleteFunc(slices.Clone(o.nodes), func(n *Node) bool { return n.Node() == nil })...)
+}
 
 // ask returns the forecast for the loss of a site or a node.
 func (o *outage) ask(name string) safety.WhatIfReport {

@@ -47,7 +47,7 @@ type Assessor struct {
 	damaged      func() []place.PackID
 	repairLimit  int64
 	intake       func(context.Context) (room.Demand, int64, error)
-	outlook      atomic.Pointer[Advice]
+	outlook      atomic.Pointer[Outlook]
 
 	few  atomic.Int64           // safetyFew
 	last atomic.Pointer[census] // nil: nobody has asked yet

@@ -72,6 +72,7 @@ var notModelled = []string{
 	"mistakes by admins, and attackers with admin rights (keep an off-ring copy)",
 	"lost root keys (back up the keys with osteon key export)",
 	"failures with a common cause, such as a batch of disks, a power supply or a network",
+	"a line that is slower than this node's last rebuilds or repair.rate (see osteon bench plan)",
 }
 
 // Durability solves the durability model for every way in which packs lie over the sites now. Errors: ErrUsage for assumptions out
@@ -104,10 +105,6 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 	}
 	if r.Assumed, err = as.assume(ctx, a); err != nil {
 		return r, err
-	}
-	if a.NodeRepair == 0 && !r.Assumed.Measured {
-		r.NotModelled = append(slices.Clip(r.NotModelled),
-			"a line that is slower than repair.rate, until this node has rebuilt shards (see osteon bench plan)")
 	}
 	h := place.Hazards{
 		NodeLoss: r.Assumed.NodeLoss, NodeRepair: time.Duration(r.Assumed.NodeRepair),

@@ -1,6 +1,7 @@
 package safety
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -16,12 +17,12 @@ import (
 const (
 	// samplePacks is how many packs stand for the archive in a forecast.
 	samplePacks = 512
-	// noticeDays is the time that an admin gets to buy disks.
-	noticeDays = 90
+	// noticeDays is the time that an admin gets to buy disks. The warning ends only with clearDays.
+	noticeDays, clearDays = 90, 120
 	// intakeKnown is the age from which an archive's intake is used for warnings.
 	intakeKnown = 7 * 24 * time.Hour
 	// The outlook is made again after outlookKept, or within outlookTick of a change of the nodes.
-	outlookTick, outlookKept = time.Minute, 10 * time.Minute
+	outlookTick, outlookKept = time.Minute, time.Hour
 )
 
 // Room says how much the nodes that are left can store, once repair has had its part.
@@ -38,6 +39,9 @@ type Room struct {
 // model describes the ring with the given nodes.
 func (as *Assessor) model(ctx context.Context, nodes []place.Node) (m room.Model, err error) {
 	m = room.Model{Nodes: slices.Clone(nodes), Want: as.policy.Wanted(nodes)}
+	for _, rule := range as.policy.Rules() {
+		m.Want = room.Strongest(nodes, m.Want, rule.Survive)
+	}
 	var unsealed int64
 	if as.intake != nil {
 		if m.Demand, unsealed, err = as.intake(ctx); err != nil {
@@ -99,21 +103,6 @@ func (as *Assessor) roomOf(m room.Model) *Room {
 	return r
 }
 
-// Growth returns the bytes that new studies add to each site in a day while all nodes are up.
-func (as *Assessor) Growth(ctx context.Context) (map[place.SiteID]float64, error) {
-	bySite := map[place.SiteID]float64{}
-	if as.intake == nil {
-		return bySite, nil
-	}
-	demand, _, err := as.intake(ctx)
-	m := room.Model{Nodes: allUp(as.topo.Placed()), Want: as.policy.Survive(), Demand: demand}
-	growth := m.Growth()
-	for _, n := range m.Nodes {
-		bySite[n.Site] += growth[n.ID]
-	}
-	return bySite, err
-}
-
 func allUp(nodes []place.Node) []place.Node {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {
@@ -130,39 +119,74 @@ func dataSites(nodes []place.Node) (sites []place.SiteID) {
 	return slices.Compact(sites)
 }
 
-// Outlook returns advice if the disks are too full for the loss of a site, or will be within 90
-// days. Run keeps it up to date.
-func (as *Assessor) Outlook() *Advice { return as.outlook.Load() }
+// An Outlook is the last forecast of Run. Nobody changes it.
+type Outlook struct {
+	// Growth is the bytes that new studies add to each site in a day while all nodes are up.
+	Growth map[place.SiteID]float64
+	// Advice is set if the disks are too full for the loss of a site, or will be within 90 days.
+	Advice *Advice
+}
+
+// Outlook reads nothing. It is empty in the first minute after a start.
+func (as *Assessor) Outlook() Outlook { return *cmp.Or(as.outlook.Load(), &Outlook{}) }
 
 func (as *Assessor) watchOutlook(ctx context.Context) {
 	var seen []place.Node
 	var at time.Time
 	step := func(ctx context.Context) error {
 		nodes := as.topo.Placed()
-		if time.Since(at) < outlookKept && slices.EqualFunc(seen, nodes, place.Node.Like) {
+		if as.env.Now().Sub(at).Abs() < outlookKept && slices.EqualFunc(seen, nodes, place.Node.Like) {
 			return nil
 		}
 		m, err := as.model(ctx, allUp(nodes))
-		if err == nil {
-			seen, at = nodes, time.Now()
-			as.outlook.Store(as.outlookOf(m))
+		if err != nil {
+			return err
 		}
-		return err
+		next := Outlook{Growth: map[place.SiteID]float64{}, Advice: as.Outlook().Advice}
+		growth := m.Growth()
+		for _, n := range nodes {
+			next.Growth[n.Site] += growth[n.ID]
+		}
+		if m.Age >= intakeKnown && !hasLentRoom(DataNodes(nodes), m.Packs) {
+			next.Advice = as.adviseOnRoom(ctx, m, next.Advice != nil)
+		}
+		seen, at = nodes, as.env.Now()
+		as.outlook.Store(&next)
+		return nil
 	}
 	as.member.Jobs().Run(ctx, nil, cluster.Job{Name: "forecast the disk space", First: outlookTick, Every: outlookTick, Step: step})
 }
 
-func (as *Assessor) outlookOf(m room.Model) *Advice {
-	if m.Age < intakeKnown {
-		return nil
+// hasLentRoom reports whether an outage holds room that it will give back. Second shards on a node
+// go back if there are enough nodes for them, and none of these is full.
+func hasLentRoom(nodes []place.Node, packs []room.Pack) bool {
+	if slices.ContainsFunc(nodes, func(n place.Node) bool { return !n.Live }) {
+		return true
 	}
-	sites := dataSites(m.Nodes)
-	for _, days := range []float64{0, noticeDays} {
+	crowded := 0
+	for _, p := range packs {
+		isSecond := func(s place.Slot) bool { return place.Held(p.Placement, s.Node) > 1 }
+		if p.Geometry.N() <= len(nodes) && slices.ContainsFunc(p.Placement, isSecond) {
+			crowded++
+		}
+	}
+	return 20*crowded > len(packs) && !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.Free == place.NoRoom })
+}
+
+func (as *Assessor) adviseOnRoom(ctx context.Context, m room.Model, hasWarned bool) *Advice {
+	sites, spans := dataSites(m.Nodes), []float64{0, noticeDays}
+	if hasWarned {
+		spans = append(spans, clearDays)
+	}
+	for _, days := range spans {
 		when, then := "the disks are", m.After(days)
 		if days > 0 {
-			when = fmt.Sprintf("within %d days the disks will be", noticeDays)
+			when = fmt.Sprintf("within %.0f days the disks will be", days)
 		}
 		for _, site := range sites {
+			if ctx.Err() != nil {
+				return as.Outlook().Advice
+			}
 			left := then.Without(func(n place.Node) bool { return n.Site == site && len(sites) > 1 })
 			if r := as.roomOf(left); r == nil || !r.Short {
 				continue
@@ -172,6 +196,9 @@ func (as *Assessor) outlookOf(m room.Model) *Advice {
 				a.Found += fmt.Sprintf(" without site %s", site)
 				a.Remedy = fmt.Sprintf("Add disks or nodes at the other sites. Run osteon whatif --down site=%s for today's room.", site)
 			}
+			if !hasQuorum(left.Nodes, as.member.Voters()) {
+				a.Remedy = "Add a witness at a third site. Without a quorum, new images stay on each node's first disk."
+			}
 			return a
 		}
 	}
@@ -179,7 +206,7 @@ func (as *Assessor) outlookOf(m room.Model) *Advice {
 }
 
 // rebuildTimes returns how long the slowest node and the slowest site take to be whole again. rate
-// is the measured rate of repair, or 0. It includes the line, so the nodes of a site share it.
+// is the measured rate of repair, or 0. The line may have set it, so the nodes of a site share it.
 func (as *Assessor) rebuildTimes(ctx context.Context, rate float64) (node, site time.Duration, err error) {
 	usual, nodes := place.UsualHazards(), allUp(as.topo.Placed())
 	if len(DataNodes(nodes)) < 2 {
@@ -198,6 +225,9 @@ func (as *Assessor) rebuildTimes(ctx context.Context, rate float64) (node, site 
 		return time.Duration(min(seconds, century) * float64(time.Second)).Round(time.Minute)
 	}
 	for _, lost := range DataNodes(nodes) {
+		if err := ctx.Err(); err != nil {
+			return 0, 0, err
+		}
 		r, wait := m.Without(func(n place.Node) bool { return n.ID == lost.ID }).Rebuild(), repairNoticed
 		if r.NeedsHardware || rate == 0 || len(m.Packs) == 0 {
 			wait = usual.NodeRepair

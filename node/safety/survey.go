@@ -101,7 +101,7 @@ func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, er
 		}
 	}
 	r.Advice = as.advice()
-	if a := as.Outlook(); a != nil {
+	if a := as.Outlook().Advice; a != nil {
 		r.Advice = append(r.Advice, *a)
 	}
 	in, err := as.inventory(ctx, nodes, 0)

@@ -171,6 +171,9 @@ func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost
 		unsealed = 0 // sealing would not help
 	}
 	r.First = advise(&r, unsealed)
+	if r.Room != nil && !as.cat.Reached(catalog.EditionTime) {
+		r.First = append(r.First, "finish the upgrade, because a node of an earlier release keeps no room for new images")
+	}
 	return r, nil
 }
 

@@ -43,6 +43,7 @@ var boundedGrowth = map[string]int{
 	"second doctor": morePacks + 8700,
 
 	// The scrubber compares all packs with the disks, and rests after every 4,096. Its pages
-	// depend on the random IDs of the packs, so this figure alone has a margin.
+	// depend on the random IDs of the packs, so this figure alone has a margin. The hourly forecast reads
+	// at most 2,560 packs and 2,048 studies.
 	"the first minutes": 3*morePacks + 1500,
 }
