@@ -24,7 +24,7 @@ const (
 	BulkAuto Bulk = iota
 	// BulkQUIC takes QUIC always.
 	BulkQUIC
-	// BulkTCP takes TCP always; a peer that cannot be reached over it is unreachable for bulk.
+	// BulkTCP takes TCP unless the peer is relayed; a peer that answers only UDP is unreachable for bulk.
 	BulkTCP
 )
 
@@ -411,39 +411,44 @@ func (l *Link) acceptLines() {
 	}
 }
 
-// serveLine greets one caller and serves it until the line ends.
+// serveLine greets one caller and serves it until the line or the tunnel ends.
 func (l *Link) serveLine(raw net.Conn) {
-	c := l.greetLineCaller(raw)
-	if c == nil {
-		_ = raw.Close()
-		return
-	}
-	c.line.run()
-	l.dropLine(c)
-}
-
-// greetLineCaller returns nil when the caller was not admitted.
-func (l *Link) greetLineCaller(raw net.Conn) *conn {
+	defer raw.Close()
 	leave, ok := l.callers.enter(raw.RemoteAddr())
 	if !ok {
 		l.counters.refused.Add(1)
-		return nil
+		return
 	}
+	leave = sync.OnceFunc(leave)
 	defer leave()
+	if c, wantsTunnel := l.greetLineCaller(raw); wantsTunnel {
+		router{l}.serveTunnel(raw, route{way: overTCP}, leave)
+	} else if c != nil {
+		leave()
+		c.line.run()
+		l.dropLine(c)
+	}
+}
+
+// greetLineCaller returns nil when the caller was not admitted, or has sent a tunnel's greeting.
+func (l *Link) greetLineCaller(raw net.Conn) (_ *conn, wantsTunnel bool) {
 	ctx, cancel := context.WithTimeout(l.ctx, helloTime)
 	defer cancel()
 	out := &gather{Conn: raw, direct: true, buffers: l.buffers}
 	t := tls.Server(out, l.lineServerTLS())
 	stop, err := shakeHands(ctx, out, t)
+	if other, ok := errors.AsType[tls.RecordHeaderError](err); ok && other.Conn != nil && string(other.RecordHeader[:]) == tunnelGreeting {
+		return nil, true
+	}
 	if err != nil {
 		l.counters.refused.Add(1)
-		return nil
+		return nil, false
 	}
 	defer stop()
 	c, err := l.answerLine(out, t)
 	if err != nil {
 		l.refuseLine(out, t, err)
-		return nil
+		return nil, false
 	}
 	c.line.wmu.Lock() // it is in the table: whoever ends it may write
 	err = writeLine(out, t, l.ours(ClassBulk).append(nil, welcomeMagic))
@@ -451,9 +456,9 @@ func (l *Link) greetLineCaller(raw net.Conn) *conn {
 	if err != nil || !stop() {
 		c.line.fail(errors.New("answer hello"))
 		l.drop(c)
-		return nil
+		return nil, false
 	}
-	return c
+	return c, false
 }
 
 // answerLine reads a caller's hello and admits it.

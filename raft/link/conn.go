@@ -34,6 +34,9 @@ type conn struct {
 
 	discovers bool // this node discovers the path MTU: see watchPath
 
+	route          route
+	sent, received uint64 // packets at the router's last look; Link.mu guards them
+
 	resting  *time.Timer // of a line in peer.idle; Link.mu guards it
 	sparedAt uint64      // 1 + the frames that an accepted line had received when SpareLines last asked for it; the same
 }
@@ -69,14 +72,14 @@ func (l *Link) acceptLoop() {
 		if err != nil {
 			return // the listener was closed
 		}
-		if !l.spawn(func() { l.serveInbound(q) }) {
+		if !l.spawn(func() { l.serveInbound(q, route{}) }) {
 			return
 		}
 	}
 }
 
 // serveInbound greets one caller and serves it until the connection ends.
-func (l *Link) serveInbound(q *quic.Conn) {
+func (l *Link) serveInbound(q *quic.Conn, r route) {
 	if done, ok := q.Context().Value(handshakeKey{}).(func()); ok {
 		done()
 	}
@@ -84,7 +87,7 @@ func (l *Link) serveInbound(q *quic.Conn) {
 		l.serveJoin(q)
 		return
 	}
-	c, err := l.greetCaller(q)
+	c, err := l.greetCaller(q, r)
 	if err != nil {
 		l.refuse(q, err)
 		return
@@ -123,7 +126,7 @@ func (l *Link) ours(class Class) hello {
 }
 
 // greetCaller reads the caller's hello and answers it once the caller was admitted.
-func (l *Link) greetCaller(q *quic.Conn) (*conn, error) {
+func (l *Link) greetCaller(q *quic.Conn, r route) (*conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, helloTime)
 	defer cancel()
 	s, err := q.AcceptStream(ctx)
@@ -139,7 +142,7 @@ func (l *Link) greetCaller(q *quic.Conn) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.q = q
+	c.q, c.route = q, r
 	// Admit before the answer goes out: the caller may use the connection as soon as it has it.
 	if err := l.admit(c); err != nil {
 		return nil, err
@@ -154,7 +157,7 @@ func (l *Link) greetCaller(q *quic.Conn) (*conn, error) {
 }
 
 // greetPeer says hello on a connection just dialled and waits for the welcome.
-func (l *Link) greetPeer(ctx context.Context, q *quic.Conn, class Class) (*conn, error) {
+func (l *Link) greetPeer(ctx context.Context, q *quic.Conn, class Class, r route) (*conn, error) {
 	s, err := q.OpenStreamSync(ctx)
 	if err != nil {
 		return nil, err
@@ -172,7 +175,7 @@ func (l *Link) greetPeer(ctx context.Context, q *quic.Conn, class Class) (*conn,
 	if err != nil {
 		return nil, err
 	}
-	c.q, c.dialed, c.discovers = q, true, discovers(l, class)
+	c.q, c.route, c.dialed, c.discovers = q, r, true, discovers(l, class, r)
 	return c, l.admit(c)
 }
 

@@ -23,6 +23,7 @@ type peer struct {
 	dialing [connClasses]*dial // at most one attempt of a class at a time
 	pending [][]byte           // datagrams waiting for the first control connection
 	backoff                    // of all dials
+	routing
 
 	lines       []*conn       // every line, dialled or accepted
 	idle        []*conn       // of lines: dialled and between two streams, the one used last at the end
@@ -43,6 +44,9 @@ type dial struct {
 	done chan struct{}
 	c    *conn
 	err  error
+
+	route  route
+	tunnel *tunnel // on that route, if the attempt starts with an open one
 
 	cancel   func() // ends the handshake under way; Link.mu guards what follows, too
 	renewed  bool   // the attempt begins anew
@@ -78,14 +82,14 @@ func (p *peer) all() []*conn {
 	return append(all, p.lines...)
 }
 
-// pick returns a live connection of a class, each in turn; nil if there is none. It prefers those
-// on which this node can send large packets.
+// pick returns a live connection of a class on the current route, each in turn; nil if there is
+// none. It prefers those on which this node can send large packets.
 func (p *peer) pick(class Class) *conn {
 	cs := p.conns[class]
-	large := p.discovering(class) > 0
+	large := p.route.way == overUDP && p.discovering(class) > 0
 	for range cs {
 		p.turn[class] = (p.turn[class] + 1) % len(cs)
-		if c := cs[p.turn[class]]; c.alive() && (c.discovers || !large) {
+		if c := cs[p.turn[class]]; c.alive() && c.route == p.route && (c.discovers || !large) {
 			return c
 		}
 	}
@@ -131,7 +135,7 @@ func (b *backoff) contact() { *b = backoff{} }
 func (l *Link) peer(node place.NodeID) *peer {
 	p := l.peers[node]
 	if p == nil {
-		p = &peer{}
+		p = &peer{routing: routing{routes: map[route]*routeState{}}}
 		l.peers[node] = p
 	}
 	return p
@@ -153,7 +157,8 @@ func (l *Link) conns() []*conn {
 // failed dial it fails at once for a while. The stream shows at the peer when something is written or read.
 // The caller closes it. ctx bounds the opening only.
 func (l *Link) OpenStream(ctx context.Context, node place.NodeID, class Class, kind Kind) (Stream, error) {
-	if class == ClassBulk && l.cfg.Bulk != BulkQUIC || class == ClassShard && l.cfg.Bulk == BulkTCP {
+	wantsLine := class == ClassBulk && l.cfg.Bulk != BulkQUIC || class == ClassShard && l.cfg.Bulk == BulkTCP
+	if wantsLine && (router{l}).routeTo(node).way != byRelay {
 		return l.openBulk(ctx, node, kind)
 	}
 	return l.openQUIC(ctx, node, class, kind)
@@ -226,7 +231,7 @@ func (l *Link) dialMore(p *peer, node place.NodeID, class Class, served bool) (*
 		want = l.cfg.BulkConns
 	}
 	have := len(p.conns[class])
-	if discovers(l, class) {
+	if discovers(l, class, p.route) {
 		have = p.discovering(class) // the peer's connections serve until this node has its own
 	}
 	if served && have >= want {
@@ -254,6 +259,9 @@ func (l *Link) runDial(d *dial, node place.NodeID, class Class) {
 	l.mu.Lock()
 	p := l.peer(node)
 	p.dialing[class] = nil
+	if p.dialled = 0; err != nil && !isAnswer(err) {
+		p.dialled = routePatience // a firewall on this machine makes a dial fail at once
+	}
 	if err != nil {
 		l.counters.dialsFailed.Add(1)
 		if p.pick(class) == nil {
@@ -270,11 +278,14 @@ func (l *Link) runDial(d *dial, node place.NodeID, class Class) {
 	l.serve(c)
 }
 
-// attempt dials, again whenever the peer turns out to be a new process meanwhile.
+// attempt dials, again whenever the peer turns out to be a new process or gets a new route.
 func (l *Link) attempt(d *dial, node place.NodeID, class Class) (*conn, error) {
 	for {
 		l.counters.dials.Add(1)
-		c, err := l.dialPeer(d, node, class)
+		if class != ClassControl { // the router makes the control connection of a detour
+			d.route = router{l}.routeTo(node)
+		}
+		c, err := l.dialPeer(d, node, class, dialTime)
 		l.mu.Lock()
 		again := err != nil && d.renewed
 		d.renewed, d.answered = false, false
@@ -286,7 +297,7 @@ func (l *Link) attempt(d *dial, node place.NodeID, class Class) (*conn, error) {
 }
 
 // handshake connects; until the peer has answered the dial can be begun anew.
-func (l *Link) handshake(ctx context.Context, d *dial, addr net.Addr, node place.NodeID, class Class, verdict *error) (*quic.Conn, error) {
+func (l *Link) handshake(ctx context.Context, d *dial, addr net.Addr, node place.NodeID, class Class, verdict *error) (q *quic.Conn, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	l.mu.Lock()
@@ -295,9 +306,13 @@ func (l *Link) handshake(ctx context.Context, d *dial, addr net.Addr, node place
 		cancel()
 	}
 	l.mu.Unlock()
-	config := l.quicConfig(class)
-	config.DisablePathMTUDiscovery = !discovers(l, class)
-	q, err := l.tr.Dial(ctx, addr, l.clientTLS(protocolMesh, node, verdict), config)
+	if d.route.way == overUDP {
+		config := l.quicConfig(class)
+		config.DisablePathMTUDiscovery = !discovers(l, class, d.route)
+		q, err = l.tr.Dial(ctx, addr, l.clientTLS(protocolMesh, node, verdict), config)
+	} else {
+		q, err = router{l}.dialTunnel(ctx, d, node, class, verdict)
+	}
 	l.mu.Lock()
 	d.cancel, d.answered = nil, err == nil
 	l.mu.Unlock()
@@ -305,12 +320,14 @@ func (l *Link) handshake(ctx context.Context, d *dial, addr net.Addr, node place
 }
 
 // dialPeer connects, checks who answers, and exchanges hellos.
-func (l *Link) dialPeer(d *dial, node place.NodeID, class Class) (*conn, error) {
-	ctx, cancel := context.WithTimeout(l.ctx, dialTime)
+func (l *Link) dialPeer(d *dial, node place.NodeID, class Class, patience time.Duration) (_ *conn, err error) {
+	ctx, cancel := context.WithTimeout(l.ctx, patience)
 	defer cancel()
-	addr, err := l.resolve(ctx, node)
-	if err != nil {
-		return nil, err
+	var addr net.Addr
+	if d.route.way == overUDP {
+		if addr, err = l.resolve(ctx, node); err != nil {
+			return nil, err
+		}
 	}
 	var verdict error
 	q, err := l.handshake(ctx, d, addr, node, class, &verdict)
@@ -320,7 +337,7 @@ func (l *Link) dialPeer(d *dial, node place.NodeID, class Class) (*conn, error) 
 		}
 		return nil, dialError(ctx, err)
 	}
-	c, err := l.greetPeer(ctx, q, class)
+	c, err := l.greetPeer(ctx, q, class, d.route)
 	if err == nil {
 		return c, nil
 	}
@@ -417,6 +434,8 @@ func (l *Link) admit(c *conn) error {
 		return nil
 	}
 	p.conns[c.class] = append(p.conns[c.class], c)
+	p.routes[c.route] = &routeState{}
+	p.choose()
 	if cs := p.conns[c.class]; len(cs) > peerConnsMax {
 		ends = append(ends, cs[0])
 	}
@@ -476,6 +495,7 @@ func (l *Link) drop(c *conn) {
 		return
 	}
 	p.conns[c.class] = without(p.conns[c.class], c)
+	p.choose()
 }
 
 func without(conns []*conn, c *conn) []*conn {
@@ -504,6 +524,7 @@ func (l *Link) MarkUp(node place.NodeID) {
 	if p := l.peers[node]; p != nil {
 		p.contact()
 		p.lineRest.contact()
+		p.pause, p.rest = 0, 0
 		p.renew()
 	}
 }

@@ -17,10 +17,10 @@ import (
 // fail with ErrLost when the connection is closed.
 
 // discovers reports whether the connections of a class that this node dials discover the path MTU.
-// A simulated network has none.
-func discovers(l *Link, class Class) bool {
+// A simulated network has none, and neither has a tunnel.
+func discovers(l *Link, class Class, r route) bool {
 	_, socket := l.cfg.Conn.(*net.UDPConn)
-	return socket && class == ClassShard
+	return socket && class == ClassShard && r.way == overUDP
 }
 
 // watchPath closes a connection whose full packets no longer arrive. It ends with the connection.

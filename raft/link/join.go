@@ -37,6 +37,19 @@ func Join(ctx context.Context, conn net.PacketConn, addr string, fingerprint [32
 	return joinExchange(ctx, q, request)
 }
 
+// JoinOverTCP is Join for a path on which UDP is blocked. conn leads to the node's link port, and is
+// closed by the call. A node of an earlier release gives ErrUnreachable.
+func JoinOverTCP(ctx context.Context, conn net.Conn, fingerprint [32]byte, request []byte) ([]byte, error) {
+	greeting, cancel := context.WithTimeout(ctx, helloTime)
+	defer cancel()
+	t, err := greetTunnel(greeting, conn)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	defer t.Close()
+	return Join(ctx, t, conn.RemoteAddr().String(), fingerprint, request)
+}
+
 func joinExchange(ctx context.Context, q *quic.Conn, request []byte) ([]byte, error) {
 	opened, err := q.OpenStreamSync(ctx)
 	if err != nil {

@@ -73,6 +73,20 @@ const (
 	lineAcceptPause  = 50 * time.Millisecond  // after a failed accept: the process may be out of descriptors
 	lineSilence      = 15 * time.Second       // unanswered by a peer's kernel, a line is broken; idleBulk of QUIC
 
+	// A detour must stand before gossip calls the peer down, which takes at least 1.6 s.
+	routeLook       = 100 * time.Millisecond // between two looks at the routes
+	routePatience   = 400 * time.Millisecond // without an answer, another route is sought
+	routeRoundTrips = 3                      // added to routePatience
+	routeHeadStart  = 300 * time.Millisecond // of a better route over a worse one
+	routePauseMax   = 8 * time.Second        // between two searches for a node that is down
+	routeRetryFirst = time.Second            // on a detour, until the better routes are tried
+	routeRetry      = 5 * time.Second        // between the later tries
+	routeDrain      = 15 * time.Second       // for the streams on a detour that is no longer needed
+
+	tunnelQueue       = 256                    // packets that wait for a tunnel's stream
+	tunnelBufferBytes = 32 << 10               // read or written at once
+	tunnelLinger      = 100 * time.Millisecond // for a tunnel's last packet
+
 	windowStreamInitial = 2 << 20
 	windowStreamMax     = 8 << 20
 	windowConnMax       = 24 << 20

@@ -29,6 +29,19 @@
 // In the place of a welcome a bye is a refusal. TLS protects the frames: they have no checksum of their own.
 // Only the side that dialled closes a line that rests; the other can ask for it, see SpareLines.
 //
+// # Routes
+//
+// If a peer does not answer over UDP, the link puts each QUIC connection into a tunnel. A tunnel is
+// a TCP connection to the peer's port, or else a stream that one other node relays. The handshake
+// and the encryption stay those of QUIC, from end to end. The link keeps trying the better routes.
+// When one works again, new streams take it, and the others fail with ErrLost after routeDrain.
+//
+//	to a relay only    class u8 | node 16 bytes
+//	caller, then peer  "OSLT" | version u8 = 1
+//	each packet        length u16 | QUIC packet
+//
+// A node of an earlier release does not answer the greeting, and is reached over UDP only.
+//
 // # Who may talk
 //
 // TLS 1.3 only. Both sides show a certificate signed by the ring's CA, which names ring, node and site in
@@ -107,6 +120,8 @@ const (
 	KindAudit         Kind = 14
 	KindProbe         Kind = 15 // the link's own: tests whether full packets arrive
 	KindUpload        Kind = 16
+	kindRelay         Kind = 17 // asks to pass a tunnel on to a third node
+	kindTunnel        Kind = 18 // a tunnel that was passed on
 )
 
 // Class says which connection to a peer carries a stream. Streams of different classes do not wait for each other.
@@ -188,7 +203,7 @@ type Config struct {
 	Join func(ctx context.Context, request []byte) (response []byte, err error)
 	// Bulk says how streams of ClassBulk and ClassShard travel; the zero value is BulkAuto.
 	Bulk Bulk
-	// Listener takes the TCP connections of peers for bulk, best at the port of Conn, where peers look for it. The link owns
+	// Listener takes the TCP connections of peers for bulk and tunnels, best at the port of Conn, where peers look for it. The link owns
 	// it and closes it. nil: peers reach this node over QUIC only.
 	Listener net.Listener
 	// Dial makes a TCP connection to a node's address; nil: this node sends bulk over QUIC only.
@@ -302,6 +317,9 @@ func Open(cfg Config) (*Link, error) {
 	l.ln = ln
 	l.HandleCall(KindSpare, l.serveSpare)
 	l.Handle(KindProbe, serveProbe)
+	l.Handle(kindRelay, router{l}.serveRelay)
+	l.Handle(kindTunnel, router{l}.serveRelayed)
+	l.wg.Go(router{l}.run) // ends with l.ctx
 	l.wg.Add(1)
 	go l.acceptLoop() // ends when Close closes the listener
 	if cfg.Listener != nil {

@@ -34,6 +34,10 @@ type PeerStats struct {
 	// Address is the far end of one QUIC connection. Accepted counts those that the peer dialled.
 	Address  netip.AddrPort
 	Accepted int
+	// OverTCP is set if QUIC travels inside TCP, because UDP gets no answer.
+	OverTCP bool
+	// Relay is the node that passes the traffic on, or zero if the peer is reached directly.
+	Relay place.NodeID
 }
 
 // Stats returns a copy of the counters, in no order of peers.
@@ -49,7 +53,8 @@ func (l *Link) Stats() Stats {
 		}
 		p := byNode[conn.peer.Node]
 		if p == nil {
-			p = &PeerStats{Peer: conn.peer, RingEpoch: conn.hello.Epoch}
+			r := router{l}.routeTo(conn.peer.Node)
+			p = &PeerStats{Peer: conn.peer, RingEpoch: conn.hello.Epoch, OverTCP: r.way == overTCP, Relay: r.relay}
 			byNode[conn.peer.Node] = p
 		}
 		sent, received := conn.moved()
@@ -62,7 +67,7 @@ func (l *Link) Stats() Stats {
 		if far, ok := conn.q.RemoteAddr().(*net.UDPAddr); ok {
 			p.Address = netip.AddrPortFrom(far.AddrPort().Addr().Unmap(), uint16(far.Port))
 		}
-		if !conn.dialed {
+		if !conn.dialed && conn.route.way != byRelay {
 			p.Accepted++
 		}
 		q := conn.q.ConnectionStats()
@@ -86,6 +91,9 @@ type Traffic struct {
 }
 
 func (t *Traffic) add(c *conn) {
+	if c.route.way == byRelay {
+		return // its bytes count as traffic with the relay
+	}
 	sent, received := c.moved()
 	t.Peer = c.peer
 	t.Sent += sent
