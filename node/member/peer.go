@@ -50,6 +50,8 @@ type Request struct {
 	Findings bool `json:"findings,omitempty"`
 	// Reach asks whether the node reaches the sender's address. Package health defines the answer.
 	Reach bool `json:"reach,omitempty"`
+	// Links asks how many nodes it reaches; the answer is a linkCount.
+	Links bool `json:"links,omitempty"`
 	// Keys asks for its key bundle.
 	Keys bool `json:"keys,omitempty"`
 	// Trust asks whom it accepts since a key rotation.
@@ -95,6 +97,8 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 		return json.Marshal(m.Identity().Trust)
 	case err == nil && req.Facts:
 		return json.Marshal(Facts{Now: m.clocks.clock.Machine(), Trusted: m.clocks.shared(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+	case err == nil && req.Links:
+		return json.Marshal(countLinks(m.link))
 	case err == nil && req.Jobs:
 		return json.Marshal(m.jobReport())
 	case err == nil && req.call() != callNone:

@@ -26,6 +26,7 @@ func (m *Member) Run(ctx context.Context, catchUpKeys func(context.Context) bool
 	for _, loop := range []func(context.Context){
 		m.votes.membersLoop, m.topologyLoop, m.catchUpLoop, m.renewer.renewLoop, m.returns.returnLoop,
 		m.lagLoop, m.comparer.replicasLoop, m.clocks.clockLoop, m.moveRootKey, m.trust.trustLoop,
+		m.votes.leadLoop,
 	} {
 		loops.Go(func() { loop(ctx) })
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"osteon/erasure/place"
 	"osteon/raft/link"
 )
 
@@ -399,14 +400,17 @@ func (r *Ring) trailingBytes() uint64 {
 //
 // The library is not asked to hand over to a voter that does not answer: if this node lost its leadership over that, the
 // library would go on waiting, and refuse every proposal as under transfer should this node ever lead again.
-func (r *Ring) Transfer(ctx context.Context) error {
+func (r *Ring) Transfer(ctx context.Context) error { return r.TransferTo(ctx, place.NodeID{}) }
+
+// TransferTo is Transfer to a given voter. The zero ID stands for any voter.
+func (r *Ring) TransferTo(ctx context.Context, node place.NodeID) error {
 	if err := r.begin(); err != nil {
 		return err
 	}
 	done := make(chan error, 1)
 	go func() { // ends within the time of a probe and the election timeout; r.work waits for it
 		defer r.work.Done()
-		id, err := r.successor(ctx)
+		id, err := r.successor(ctx, node)
 		if err == nil {
 			err = r.outcome(r.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)))
 		}
@@ -425,8 +429,8 @@ func (r *Ring) Transfer(ctx context.Context) error {
 	}
 }
 
-// successor asks every other voter how far it is and returns the furthest.
-func (r *Ring) successor(ctx context.Context) (raft.ServerID, error) {
+// successor asks the wanted voter, or else every other one, how far it is and returns the furthest.
+func (r *Ring) successor(ctx context.Context, wanted place.NodeID) (raft.ServerID, error) {
 	if !r.IsLeader() {
 		return "", errors.New("this node is not the leader")
 	}
@@ -440,7 +444,7 @@ func (r *Ring) successor(ctx context.Context) (raft.ServerID, error) {
 	answers := make(chan answer)
 	asked := 0
 	for _, s := range r.Servers() {
-		if !s.Voter || s.Node == r.cfg.Self {
+		if !s.Voter || s.Node == r.cfg.Self || !wanted.IsZero() && s.Node != wanted {
 			continue
 		}
 		asked++
