@@ -42,6 +42,13 @@ func (rep *Reporter) examinePeers(ctx context.Context, all *findings) {
 			note("link to "+c.Name, HealthBad, rep.unlessLeftBehind(remedy), "no answer: %s", found)
 			continue
 		}
+		if f, ok := detour(rep.member, peers[i]); ok {
+			if blocked, _ := ports[i].Fault(); blocked != "" {
+				f.Found += ": " + blocked
+			}
+			*all = append(*all, f)
+			continue
+		}
 		bulk := rep.cfg.LinkBulk
 		if rep.id.Witness || !peers[i].Data { // no images take this path
 			bulk = link.BulkQUIC.String()

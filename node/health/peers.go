@@ -24,6 +24,8 @@ type peerState struct {
 	// clock is from the last answer, so that the node's silence neither begins nor ends a fault.
 	clock  *member.PeerClock
 	misses int
+	// detours counts the calls in a row that were answered over TCP or through a relay.
+	detours int
 }
 
 // A peerWatch finds a wrong clock and broken links. A call can take seconds, so the quick checks
@@ -41,7 +43,7 @@ func (w *peerWatch) step(ctx context.Context) error {
 		s := w.states[live[i].ID]
 		switch _, answered := errors.AsType[*link.RemoteError](c.Err); {
 		case c.Err == nil:
-			s = peerState{clock: &c}
+			s = peerState{clock: &c, detours: s.detours + 1}
 		case answered:
 			s.misses = 0
 		case rep.topo.Live(live[i].ID):
@@ -56,10 +58,15 @@ func (w *peerWatch) step(ctx context.Context) error {
 		if s.clock != nil {
 			clocks = append(clocks, *s.clock)
 		}
-		if s.misses >= missesBroken {
+		switch f, detoured := detour(rep.member, n); {
+		case s.misses >= missesBroken:
 			found = append(found, brokenLink(rep.id.Name, n.Name))
-		} else if !n.Live {
+		case !n.Live:
 			w.states[n.ID] = peerState{clock: s.clock}
+		case !detoured:
+			w.states[n.ID] = peerState{clock: s.clock, misses: s.misses}
+		case s.detours >= missesBroken:
+			found = append(found, f)
 		}
 	}
 	examineClock(clocks, found.note)
@@ -74,6 +81,21 @@ func brokenLink(self, peer string) Finding {
 		Works:  "Both nodes go on working with the nodes that they can reach.",
 		Remedy: "Check the network and the firewalls between them. Run osteon doctor on both nodes.",
 	}
+}
+
+// detour returns the warning about a peer that this node reaches only over TCP or through a relay.
+func detour(m *member.Member, peer place.Node) (f Finding, ok bool) {
+	self, route := m.Self().Name, connectionsTo(m.Link(), peer.ID)
+	f = brokenLink(self, peer.Name)
+	f.Health, f.Works = HealthWarn, "Both nodes store, find and read images, but more slowly."
+	if route.OverTCP {
+		f.Key = "udp/" + f.Key
+		f.Found = "UDP is blocked between " + self + " and " + peer.Name + ", so their link uses TCP"
+		f.Remedy = "Allow UDP on the link port between the nodes in both directions, in every firewall on the path."
+		return f, true
+	}
+	f.Found += ", so " + m.Topology().Label(route.Relay) + " relays their traffic"
+	return f, !route.Relay.IsZero()
 }
 
 // linkKey is the Key of a link that gives no answer. It is the same at both ends.

@@ -141,7 +141,7 @@ func join(ctx context.Context, cfg config.Config, env config.Env, id Identity, r
 	if err != nil {
 		return JoinResult{}, err
 	}
-	answer, err := askToJoin(ctx, env, req.Token, request)
+	answer, err := askToJoin(ctx, cfg, env, req.Token, request)
 	if err != nil {
 		return JoinResult{}, err
 	}
@@ -181,7 +181,7 @@ func join(ctx context.Context, cfg config.Config, env config.Env, id Identity, r
 }
 
 // askToJoin tries the token's addresses in turn; a refusal ends it, since the others would say the same.
-func askToJoin(ctx context.Context, env config.Env, token config.Token, request []byte) (joinResponse, error) {
+func askToJoin(ctx context.Context, cfg config.Config, env config.Env, token config.Token, request []byte) (joinResponse, error) {
 	var answer joinResponse
 	var causes []error
 	var silent map[string]error // nil until an address has failed
@@ -194,6 +194,9 @@ func askToJoin(ctx context.Context, env config.Env, token config.Token, request 
 		if silent == nil && errors.Is(err, link.ErrUnreachable) {
 			silent = silentPorts(ctx, env, token.Addresses)
 			err = cmp.Or(silent[address], err)
+		}
+		if blocked, ok := errors.AsType[portError](err); ok && blocked.port.TCP && cfg.Link.Bulk != link.BulkQUIC.String() {
+			response, err = blocked.joinOverTCP(ctx, env, address, token.CA, request)
 		}
 		var refused *link.RemoteError
 		switch {

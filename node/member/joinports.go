@@ -2,6 +2,8 @@ package member
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 
 	"osteon/node/config"
@@ -18,6 +20,17 @@ func (e portError) Error() string {
 }
 
 func (portError) Unwrap() error { return link.ErrUnreachable }
+
+// joinOverTCP asks at an address whose UDP port is blocked. If TCP fails too, the error names both.
+func (e portError) joinOverTCP(ctx context.Context, env config.Env, address string, ca [32]byte, request []byte) (response []byte, err error) {
+	conn, err := env.Dial(ctx, "tcp", address)
+	if err == nil {
+		if response, err = link.JoinOverTCP(ctx, conn, ca, request); !errors.Is(err, link.ErrUnreachable) {
+			return response, err
+		}
+	}
+	return nil, fmt.Errorf("%w Over TCP: %v", e, err)
+}
 
 func network(env config.Env) reach.Net {
 	return reach.Net{ListenPacket: env.ListenPacket, Dial: env.Dial}
