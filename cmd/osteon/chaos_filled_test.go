@@ -4,6 +4,8 @@ package main
 
 import (
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,4 +102,86 @@ func TestChaosLargeDiskLost(t *testing.T) {
 	f.fill()
 	large.cut()
 	f.wantCare(45, a.testNode) // their shards do not fit either
+}
+
+// awaitWarning waits until a node's status has a warning with a text, or no longer has one.
+func (f *filledFleet) awaitWarning(n *testNode, text string, want bool) {
+	f.t.Helper()
+	f.awaitStatus(n, "has the right warnings about: "+text, func(s health.Status) bool {
+		return want == slices.ContainsFunc(s.Problems, func(p health.Problem) bool { return strings.Contains(p.Found, text) })
+	})
+}
+
+// rideOut breaks the leader's network under load. No request may fail at any node, neither then nor
+// when the network is mended. meanwhile runs once the ring has warned.
+func (f *filledFleet) rideOut(t *testing.T, warning string, damage, meanwhile, mend func(leader *testNode)) {
+	f.scan(6, f.nodes...)
+	f.fill()
+	f.row(t, 100, func(r *fault) {
+		leader, at := f.leader(f.nodes), time.Now()
+		damage(leader)
+		f.awaitWarning(leader, warning, true)
+		f.scan(3, f.nodes...)
+		for _, n := range f.nodes {
+			for number := range f.studies {
+				f.checkReadable(n, filledStudy(number+1))
+			}
+			f.awaitStatus(n, "is ready, and sees all nodes", func(s health.Status) bool {
+				return s.Ready && !slices.ContainsFunc(s.Nodes, func(n health.NodeStatus) bool { return !n.Live })
+			})
+		}
+		meanwhile(leader)
+		mend(leader)
+		mended := time.Now()
+		f.awaitWarning(leader, warning, false)
+		r.keep(mended, 25*time.Second, time.Minute) // until the tunnels have closed
+		r.storm(at)
+	})
+}
+
+func TestChaosLinkLostWithFilledDisks(t *testing.T) {
+	f := startFilledFleet(t, 1)
+	f.rideOut(t, "relays their traffic",
+		func(n *testNode) { f.cut([]*testNode{n}, others(f.nodes, n)[:1]) },
+		func(n *testNode) {
+			f.eventually("the third site leads", func() bool { return f.leader(f.nodes) == others(f.nodes, n)[1] })
+		},
+		func(*testNode) { f.heal() })
+}
+
+func TestChaosUDPLostWithFilledDisks(t *testing.T) {
+	const wall = `table inet wall {
+		chain in { type filter hook input priority 0; meta l4proto udp drop; }
+	}
+	`
+	f := startFilledFleet(t, 1)
+	nft := func(n *testNode, rules string) { f.members[n.ID].host.must(t, rules, "nft", "-f", "-") }
+	f.rideOut(t, "UDP is blocked",
+		func(n *testNode) {
+			nft(n, wall)
+			for _, other := range others(f.nodes, n) {
+				nft(other, strings.Replace(wall, "meta", "ip saddr "+f.members[n.ID].host.address+" meta", 1))
+			}
+		},
+		func(n *testNode) {
+			c, err := n.admin().Doctor(t.Context())
+			if err != nil || !slices.ContainsFunc(c.Findings, func(f health.Finding) bool { return strings.Contains(f.Found, "uses TCP") }) {
+				t.Errorf("doctor: got %+v, %v, want it to name the fallback", c.Findings, err)
+			}
+		},
+		func(*testNode) {
+			for _, n := range f.nodes {
+				nft(n, "delete table inet wall\n")
+			}
+		})
+
+	// A new node that receives no UDP joins, and stores.
+	f.enrolConfig(seat{id: "d1", site: "d"})
+	d := f.members["d1"]
+	t.Cleanup(func() { f.kill(d.testNode) }) // before its namespace closes
+	nft(d.testNode, wall)
+	f.osteon(d, "join", newToken(t, f.nodes[0]), "--config", d.Dir+".yaml", "--name", d.ID, "--site", d.Site)
+	f.startMember(d)
+	f.awaitReady(d.testNode)
+	f.scan(1, d.testNode)
 }
