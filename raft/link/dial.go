@@ -182,7 +182,7 @@ func (l *Link) open(ctx context.Context, node place.NodeID, class Class, kind Ki
 		}
 		q, err := c.q.OpenStreamSync(ctx)
 		if err == nil {
-			return &stream{q: q, peer: c.peer, kind: kind}, nil
+			return &stream{q: q, peer: c.peer, kind: kind, way: c.route.way}, nil
 		}
 		last = connCause(err)
 		if ctx.Err() != nil {

@@ -81,6 +81,8 @@ const (
 	routePauseMax   = 8 * time.Second        // between two searches for a node that is down
 	routeRetryFirst = time.Second            // on a detour, until the better routes are tried
 	routeRetry      = 5 * time.Second        // between the later tries
+	routeProven     = 3 * time.Second        // a route that fails sooner is tried less and less often
+	routeHoldMax    = time.Minute            // the longest such delay
 	routeDrain      = 15 * time.Second       // for the streams on a detour that is no longer needed
 
 	tunnelQueue       = 256                    // packets that wait for a tunnel's stream

@@ -27,8 +27,9 @@ type route struct {
 // routing is the state of the routes to one peer. Link.mu guards it. Its durations grow by
 // routeLook at each look, so neither a wrong clock nor a pause of this process adds to them.
 type routing struct {
-	route  route // of new streams and connections
-	used   time.Duration
+	route  route                 // of new streams and connections
+	used   time.Duration         // since the route was chosen
+	hold   time.Duration         // delays the return to a better route that keeps failing
 	routes map[route]*routeState // those that have a connection
 
 	dialled     time.Duration // for how long dials have gone unanswered
@@ -62,6 +63,11 @@ func (p *peer) choose() {
 	for r := range p.routes {
 		if p.works(r) && (r.way < best.way || !p.works(best)) {
 			best = r
+		}
+	}
+	if best.way > p.route.way {
+		if p.hold = min(max(4*p.hold, routeLook), routeHoldMax); p.used >= routeProven {
+			p.hold = 0
 		}
 	}
 	if best != p.route {
@@ -170,16 +176,24 @@ func (rt router) look() (ends []*conn) {
 			routes, connected := rt.detours(), p.routes[route{}] != nil
 			rt.wg.Go(func() { rt.searched(p, rt.search(node, routes, connected)) })
 		}
-		if p.used += routeLook; p.used%routeRetry == routeRetryFirst {
+		if p.used += routeLook; (p.used-p.hold)%routeRetry == routeRetryFirst {
 			for better := range p.route.way {
 				rt.wg.Go(func() { _ = rt.try(node, &dial{route: route{way: better}}, dialTime) })
+			}
+		}
+		// A firewall may let only this node open TCP connections, so it opens those that the peer needs.
+		if p.route.way == overTCP && slices.ContainsFunc(p.on(p.route), func(c *conn) bool { return c.dialed }) {
+			for class := ClassRaft; class < connClasses; class++ {
+				if p.pick(class) == nil {
+					_, _ = rt.dialMore(p, node, class, false) // the next look tries again
+				}
 			}
 		}
 	}
 	return ends
 }
 
-// detours returns TCP, and a relay through a random neighbour at each site. mu is held.
+// detours returns TCP, and then a relay through a random neighbour at each site. mu is held.
 func (rt router) detours() []route {
 	routes := []route{{way: overTCP}}
 	asked := map[place.SiteID]bool{}
@@ -204,11 +218,24 @@ func (rt router) search(node place.NodeID, routes []route, connected bool) error
 	if first == nil {
 		return ErrUnreachable
 	}
-	// The node is up. It may have come back just now, so UDP gets another chance.
-	if !connected && rt.try(node, &dial{}, routeHeadStart) == nil {
+	// The node is up. It may have been busy or away until now, so UDP gets another chance.
+	if connected {
+		time.Sleep(routeLook)
+	} else {
+		_ = rt.try(node, &dial{}, routeHeadStart)
+	}
+	rt.mu.Lock()
+	p := rt.peer(node)
+	needless := p.works(p.route)
+	rt.mu.Unlock()
+	if needless {
 		return first.tunnel.Close()
 	}
-	return rt.try(node, first, dialTime)
+	err := rt.try(node, first, dialTime)
+	if err != nil && !isAnswer(err) && first.route.way == overTCP { // TCP carried only the greeting
+		return rt.search(node, routes[1:], connected)
+	}
+	return err
 }
 
 // firstTunnel tries all routes at once, and returns a dial for the first tunnel, or nil.

@@ -120,19 +120,75 @@ func TestBlockedUDPFallsBackToTCPAndReturns(t *testing.T) {
 			call, err := a.OpenStream(testContext(t), b.Self().Node, ClassControl, KindAdmin)
 			must(t, err)
 			defer call.Close()
+			if !Worn(call) {
+				t.Error("a stream in a tunnel may be pooled")
+			}
 
 			block(wallA, wallB, false)
 			awaitRoute(t, a, b, route{})
 			wantEcho(t, call)
 
 			a.mu.Lock()
-			a.peer(b.Self().Node).routes[route{way: overTCP}].spare = routeDrain
+			if s := a.peer(b.Self().Node).routes[route{way: overTCP}]; s != nil {
+				s.spare = routeDrain
+			}
 			a.mu.Unlock()
 			if _, err := call.Read(make([]byte, 1)); !errors.Is(err, ErrLost) {
 				t.Errorf("got %v, want the unused tunnel to close", err)
 			}
 			wantEcho(t, store)
 		})
+	}
+}
+
+func TestTCPInOneDirectionIsEnough(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRing(t), testContext(t)
+	a, w := r.walled(nil)
+	b, _ := r.walled(nil)
+	w.cut.Store(b.Addr().String())
+	awaitRoute(t, a, b, route{way: overTCP})
+	for class := range Class(connClasses) {
+		for got := ""; got != "x"; time.Sleep(20 * time.Millisecond) {
+			must(t, ctx.Err())
+			got, _ = roundTrip(ctx, a, b.Self().Node, class, KindAdmin, "x")
+		}
+	}
+}
+
+func TestARelayReplacesTCPThatCarriesOnlyTheGreeting(t *testing.T) {
+	t.Parallel()
+	r := newRing(t)
+	a, _ := r.walled(nil)
+	b, w := r.walled(func(c *Config) {
+		c.Resolve = nil // so only a searches
+		c.Listener = stolen(t, c.Listener, func(c net.Conn) { _, _ = io.CopyN(c, c, int64(len(tunnelGreeting))) })
+	})
+	c, _ := r.walled(nil)
+	w.cut.Store(a.Addr().String())
+	awaitRoute(t, a, c, route{})
+	awaitRoute(t, b, c, route{})
+	awaitRoute(t, a, b, route{byRelay, c.Self().Node})
+}
+
+func TestARouteThatKeepsFailingIsTriedLessOften(t *testing.T) {
+	udp, tcp := route{}, route{way: overTCP}
+	p := &peer{routing: routing{routes: map[route]*routeState{udp: {}, tcp: {}}}}
+	p.conns[ClassControl] = []*conn{{route: udp}, {route: tcp}}
+	failAfter := func(used time.Duration) {
+		for _, stalled := range []bool{false, true} {
+			p.used, p.routes[udp].stalled = used, stalled
+			p.choose()
+		}
+	}
+	for range 6 {
+		failAfter(time.Second)
+	}
+	if p.hold != routeHoldMax {
+		t.Errorf("got a delay of %v, want %v", p.hold, routeHoldMax)
+	}
+	if failAfter(time.Hour); p.hold != 0 {
+		t.Errorf("got a delay of %v after an hour of use", p.hold)
 	}
 }
 
@@ -178,13 +234,16 @@ func TestATunnelChecksBothSides(t *testing.T) {
 	}{
 		"expired":     {func(r *ringTest, c *Config) { c.Identity = r.identity(c.Identity.Node, "south", -time.Minute) }, ErrRefused},
 		"other ring":  {func(r *ringTest, c *Config) { c.Identity = newRing(r.t).identity(c.Identity.Node, "south", time.Hour) }, ErrIdentity},
+		"revoked":     {func(r *ringTest, c *Config) { c.Identity = r.identity(c.Identity.Node, "revoked", time.Hour) }, ErrRefused},
 		"other epoch": {func(_ *ringTest, c *Config) { c.RingEpoch = 7 }, ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, ctx := newRing(t), testContext(t)
 			a, w := r.walled(func(c *Config) { tt.change(r, c) })
-			b, _ := r.walled(nil)
+			b, _ := r.walled(func(c *Config) {
+				c.Allowed = func(p Peer) error { return map[place.SiteID]error{"revoked": errors.New("revoked")}[p.Site] }
+			})
 			w.noUDP.Store(true)
 			for err := error(nil); !errors.Is(err, tt.want); time.Sleep(20 * time.Millisecond) {
 				if _, err = roundTrip(ctx, a, b.Self().Node, ClassControl, KindAdmin, "x"); err == nil || ctx.Err() != nil {

@@ -56,8 +56,11 @@ func WriteParts(s Stream, head, body []byte) error {
 }
 
 // Worn says that a stream which is used for message after message should be closed and opened anew, because its connection has
-// encrypted much under one key.
+// encrypted much under one key, or is in a tunnel, which closes once a better route works.
 func Worn(s Stream) bool {
+	if q, ok := s.(*stream); ok {
+		return q.way != overUDP
+	}
 	l, ok := s.(*lineStream)
 	return ok && l.line.worn()
 }
@@ -67,6 +70,7 @@ type stream struct {
 	q       *quic.Stream
 	peer    Peer
 	kind    Kind
+	way     way         // of its connection, if this side opened it
 	started atomic.Bool // the kind byte was sent, or this is the accepting side
 
 	wmu    sync.Mutex // held over a Write, so that Close knows whether one is under way
