@@ -411,6 +411,7 @@ func twoSitesCut(r *fault) {
 
 // F28: five nodes in a ring, each of which reaches its two neighbours only, a majority of its own: safe, and the ring
 // decides again within 15 s, although the leader was cut off wholly first. Every node takes stores.
+// The neighbours soon relay to the other two nodes.
 func TestChaosF28MajoritiesRing(t *testing.T) {
 	parallelInCI(t)
 	f := startFleet(t, seats(5, 1))

@@ -57,7 +57,7 @@ func TestJourney(t *testing.T) {
 	// A firewall is in the way at first.
 	east.run(`nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; };
 		add rule inet wall in udp sport 7400 drop; add rule inet wall in tcp sport 7400 drop'`)
-	if out, err := east.try(strings.TrimPrefix(page.Lines[1], "sudo ")); err == nil || !strings.Contains(out, "UDP") {
+	if out, err := east.try(strings.TrimPrefix(page.Lines[1], "sudo ")); err == nil || !strings.Contains(out, "neither UDP nor TCP") {
 		t.Errorf("got %v, want the blocked protocol to be named:\n%s", err, out)
 	}
 	east.run("nft delete table inet wall")

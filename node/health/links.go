@@ -42,7 +42,7 @@ func (rep *Reporter) examinePeers(ctx context.Context, all *findings) {
 			note("link to "+c.Name, HealthBad, rep.unlessLeftBehind(remedy), "no answer: %s", found)
 			continue
 		}
-		if f, ok := detour(rep.member, peers[i]); ok {
+		if f, ok := detour(rep.member, peers[i]); ok && !ports[i].UDP { // otherwise the link returns soon
 			if blocked, _ := ports[i].Fault(); blocked != "" {
 				f.Found += ": " + blocked
 			}

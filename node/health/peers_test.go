@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"osteon/node/health"
 	"osteon/node/nodetest"
 )
 
@@ -32,6 +33,16 @@ func TestWrongClocksAndBrokenLinksAreReported(t *testing.T) {
 		expect("one clock is ahead", 20, "clock@b1")
 		r.Net.Cut("b1", "c1")
 		expect("one link is cut", 50, "clock@b1", "link/b1/c1")
+		if f := findingsByKey(t, a)["link/b1/c1"]; f.Health != health.HealthWarn || !strings.Contains(f.Found, "a1 relays") {
+			t.Errorf("got %+v, want a warning that names the relay", f)
+		}
+		const kindRelay = 17 // an earlier release resets such streams
+		a.Node().Member().Link().Handle(kindRelay, nil)
+		a.Node().Member().Link().MarkDown(b.Node().ID())
+		expect("no node relays", 50, "clock@b1", "link/b1/c1")
+		if f := findingsByKey(t, a)["link/b1/c1"]; f.Health != health.HealthBad {
+			t.Errorf("got %+v, want a fault", f)
+		}
 		r.Net.Heal()
 		b.Clock.Set(0)
 		expect("both are repaired", 30)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"slices"
 	"sync"
 	"time"
 
@@ -77,11 +76,8 @@ func (v *votes) leadLoop(ctx context.Context) {
 // betterConnected returns the voters that reach more nodes than this one. It leaves out those that
 // are about to stop, and those of earlier releases, which refuse the question.
 func (v *votes) betterConnected(ctx context.Context) map[place.NodeID]linkCount {
-	own := countLinks(v.m.link)
-	live := slices.DeleteFunc(slices.Clone(v.m.topo.Placed()), func(n place.Node) bool {
-		return !n.Live || n.ID == v.m.id.Node
-	})
-	if own.Direct >= len(live) {
+	own, nodes := countLinks(v.m.link), v.m.topo.Placed()
+	if own.Direct >= len(nodes)-1 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, leadEvery)
@@ -89,8 +85,8 @@ func (v *votes) betterConnected(ctx context.Context) map[place.NodeID]linkCount 
 	better, voters := map[place.NodeID]linkCount{}, v.m.Voters()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, n := range live {
-		if !voters[n.ID] || n.Draining || n.Paused {
+	for _, n := range nodes {
+		if n.ID == v.m.id.Node || !voters[n.ID] || !n.Live || n.Draining || n.Paused {
 			continue
 		}
 		asking.Go(func() { // ends with ctx

@@ -61,7 +61,7 @@ func TestAuditRecordsOutliveTheirSite(t *testing.T) {
 	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		// A silent node delays no other, and gets the records of a dead node from a third.
-		s.ring.Net.Cut("a", "c")
+		s.ring.Net.Isolate("c")
 		recordRead(t, s.a, "alice")
 		wantReaders(t, s.b, 5*time.Second, "alice")
 		recordRead(t, s.a, "bob")
@@ -73,6 +73,8 @@ func TestAuditRecordsOutliveTheirSite(t *testing.T) {
 		recordRead(t, s.a, "busy")
 		wantReaders(t, s.b, 5*time.Second, "alice bob busy")
 		s.a.Kill()
+		s.ring.Net.Heal()
+		s.ring.Await("b sees c", func() bool { return s.b.Node().Member().Topology().Live(s.c.Node().ID()) })
 		if r := verifyAudit(t, s.b); !r.Intact || len(r.Checked) != 2 || len(r.Skipped) != 1 {
 			t.Errorf("without a site: %+v", r)
 		}

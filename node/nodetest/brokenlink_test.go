@@ -130,6 +130,18 @@ func TestAWitnessRelaysBetweenTwoSites(t *testing.T) {
 	})
 }
 
+func TestTheLeadMovesToReachAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newLinkScenario(t, 3, 1)
+		const kindRelay = 17 // no tunnel comes about if one of the three nodes does not know them
+		s.node("c1").Node().Member().Link().Handle(kindRelay, nil)
+		s.ring.Net.Cut("a", "b")
+		time.Sleep(30 * time.Second)
+		s.wantWholeRing()
+	})
+}
+
 func TestAShortBreakDoesNotMoveTheLead(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -100,7 +100,7 @@ settings:
   share.tls_key: PEM file with the certificate's private key.
   link.listen: "`host:port` for UDP, and for TCP unless `bulk` is `quic`."
   link.advertise: The `host:port` at which other nodes reach this node.
-  link.bulk: "How images and shards travel. `tcp` uses the least CPU. `quic` needs only the UDP port. `auto` sends the shards of sealing and repair over QUIC; stores and reads use TCP if the other node answers there, and QUIC otherwise."
+  link.bulk: "How images and shards travel. `tcp` uses the least CPU. `quic` needs only the UDP port, and cannot fall back to TCP. `auto` sends the shards of sealing and repair over QUIC; stores and reads use TCP if the other node answers there, and QUIC otherwise."
   ack.wait: How long a store waits for a node at another site.
   ack.degraded: "What happens if no other site answers. `local` keeps two copies at this site (spooled). `refuse` rejects the store."
   ack.single: Acknowledge a single copy if no other node answers. That copy does not survive the loss of its disk.
