@@ -45,8 +45,8 @@ const (
 	// diskMarkMax is what is read of the file that says whose disk it is.
 	diskMarkMax = 4 << 10
 	// diskAnswerMax and diskDataMax bound the wait for a disk beside the first one, for a file's name and for the bytes of a cell: a drive that spins up or
-	// moves a sector takes some seconds.
-	diskAnswerMax = 20 * time.Second
+	// moves a sector takes some seconds, and a storage failover half a minute.
+	diskAnswerMax = time.Minute
 	diskDataMax   = time.Minute
 	// readIdle bounds the wait for the next bytes of a remote read before another holder is tried.
 	readIdle = 5 * time.Second

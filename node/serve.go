@@ -12,6 +12,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/internal/statistics"
 	"osteon/node/member"
+	"osteon/node/statefile"
 	"osteon/raft/ring"
 )
 
@@ -19,15 +20,15 @@ import (
 const reopenPause = time.Second
 
 // Run opens the node that cfg.Dir holds and serves it until ctx ends. It opens the node again
-// whenever Serve returns member.ErrReopen, and returns any other error. A node that cannot get its
-// root key stays up, sealed, until the key arrives.
+// whenever Serve returns member.ErrReopen or its disk has stalled for a short time, and returns any
+// other error. A node that cannot get its root key stays up, sealed, until the key arrives.
 func Run(ctx context.Context, cfg config.Config, env config.Env) error {
 	for {
 		n, err := openUnsealed(ctx, cfg, env)
 		if n == nil {
 			return err
 		}
-		if err = n.Serve(ctx); !errors.Is(err, member.ErrReopen) || ctx.Err() != nil {
+		if err = n.serve(ctx, failoverMax); !errors.Is(err, member.ErrReopen) || ctx.Err() != nil {
 			return err
 		}
 		select {
@@ -41,11 +42,17 @@ func Run(ctx context.Context, cfg config.Config, env config.Env) error {
 // deadDiskPatience is how long a node waits for its own orderly end after its disk stopped to answer.
 const deadDiskPatience = 5 * time.Second
 
+// failoverMax is how long Run waits for a stalled disk. A storage failover takes half a minute.
+const failoverMax = time.Minute
+
 // Serve runs the node until ctx ends, then drains it: the node hands over its leadership, refuses
 // new associations and requests, lets open ones finish, and closes everything. Serve returns nil
 // after an orderly stop. It returns member.ErrReopen if a part of the directory is damaged or
 // outdated; see Run.
-func (n *Node) Serve(ctx context.Context) error {
+func (n *Node) Serve(ctx context.Context) error { return n.serve(ctx, 0) }
+
+// serve is Serve. It also returns member.ErrReopen if a stalled disk answers within stallMax.
+func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	failed := make(chan error, 1)
@@ -88,7 +95,20 @@ func (n *Node) Serve(ctx context.Context) error {
 		loops.Go(func() { notifyState(front, n.Ready, n.env.Notify) })
 	}
 	err := n.member.AwaitEnd(ctx, failed)
-	windDown := func() error { return n.windDown(ctx, stopFront, stopWork) }
+	mayReopen, timeout := stallMax > 0 && errors.Is(err, ring.ErrStalled), deadDiskPatience
+	if mayReopen {
+		n.env.Log.Warn("the first disk stalls; the node starts again when it answers", "timeout", stallMax)
+		timeout = stallMax
+	}
+	windDown := func() (probed error) {
+		closed := n.windDown(ctx, stopFront, func() {
+			if stopWork(); mayReopen { // wait here, because the closing of a database gives up sooner
+				probe := n.member.Path("probe")
+				probed = errors.Join(statefile.Write(n.env.FS, probe, nil), n.env.FS.Remove(probe))
+			}
+		})
+		return errors.Join(probed, closed)
+	}
 	if !errors.Is(err, ring.ErrDisk) {
 		return errors.Join(err, windDown())
 	}
@@ -96,8 +116,11 @@ func (n *Node) Serve(ctx context.Context) error {
 	go func() { closed <- windDown() }() // ends when the disk answers again; else the process ends over it
 	select {
 	case cerr := <-closed:
+		if mayReopen && cerr == nil {
+			cerr = member.ErrReopen
+		}
 		return errors.Join(err, cerr)
-	case <-time.After(deadDiskPatience):
+	case <-time.After(timeout):
 		return fmt.Errorf("%w; the node could not shut down cleanly, because the disk does not answer", err)
 	}
 }

@@ -2,7 +2,9 @@ package node_test
 
 import (
 	"context"
+	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,4 +77,51 @@ func leads(m *nodetest.Node) bool {
 	}
 	s, err := n.Health().Status(context.Background())
 	return err == nil && s.State == "leader"
+}
+
+// A storage failover needs no admin and no service manager. With the tag long it takes 30 s.
+func TestFirstDiskOutlastsAFailover(t *testing.T) {
+	t.Parallel()
+	w := newCrashWorld(t, 1, []*nodetest.Disk{nodetest.NewDisk(), nodetest.NewDisk(), nodetest.NewDisk()})
+	defer w.ring.Close()
+	if err := w.build(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	victim, other := w.nodes[2], w.nodes[0]
+	victim.Stop()
+	var starts, ready atomic.Int32
+	env := victim.Env()
+	listen := env.ListenPacket
+	env.ListenPacket = func(address string) (net.PacketConn, error) { starts.Add(1); return listen(address) }
+	env.Notify = func(state string) {
+		if state == "ready" {
+			ready.Store(starts.Load())
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { // ends with ctx
+		if err := node.Run(ctx, victim.Config(), env); ctx.Err() == nil {
+			t.Errorf("the node ended: %v", err)
+		}
+	})
+	w.ring.Await("the node is ready", func() bool { return ready.Load() > 0 || t.Failed() })
+	before, answers := ready.Load(), make(chan struct{})
+	answer := sync.OnceFunc(func() { close(answers) })
+	defer answer()
+	victim.Disk.Watch(func(nodetest.Op, string) error { <-answers; return nil })
+	stored := 0
+	w.ring.Await("the stall is noticed", func() bool {
+		if w.store(ctx, other, 40, stored, 100) == nil { // makes the victim write to its log
+			stored++
+		}
+		return w.ring.Logged("ring stopped") || t.Failed()
+	})
+	if node.JudgeTime {
+		time.Sleep(25 * time.Second)
+	}
+	answer()
+	w.ring.Await("the node is ready again", func() bool { return ready.Load() > before || t.Failed() })
 }

@@ -14,4 +14,7 @@ const (
 	disksShare   = 20 // of the time goes at most into looking through the catalog
 	disksMax     = gossip.DisksMax - 1
 	diskMarkMax  = 20 * time.Second // to read it: a drive may have to spin up
+
+	// disksPauseMax bounds the pause after a pass that waited for a stalled disk.
+	disksPauseMax = time.Minute
 )

@@ -47,7 +47,9 @@ func (mg *Manager) Use(store *erasure.Store) error {
 			mg.attachFailed(e)
 		}
 	}
-	mg.observe() // the node's first announcement must give its room, and ask for any grace
+	if store != nil {
+		mg.observe() // the node's first announcement must give its room, and ask for any grace
+	}
 	return nil
 }
 
@@ -76,7 +78,7 @@ func (mg *Manager) Run(ctx context.Context) {
 		began, wasCaughtUp := mg.env.Now(), mg.member.CaughtUp()
 		mg.member.Jobs().Report(ctx, "watch the disks", mg.tendDisks(ctx, mg.member.System(), place.DiskID{}))
 		if pause = disksEvery; wasCaughtUp { // waiting for the first leader is no work to rest from
-			pause = max(pause, disksShare*mg.env.Now().Sub(began))
+			pause = min(max(pause, disksShare*mg.env.Now().Sub(began)), disksPauseMax)
 		}
 	}
 }

@@ -529,7 +529,7 @@ func (s *logStore) watch() (stop func() bool) {
 			timer.Reset(s.stall / stallSteps)
 			return
 		}
-		s.fail(fmt.Errorf("%w: a write of the raft log took longer than %v", ErrDisk, s.stall))
+		s.fail(fmt.Errorf("%w: %w: a write of the raft log took longer than %v", ErrDisk, ErrStalled, s.stall))
 	})
 	close(begun)
 	return func() bool {

@@ -33,6 +33,8 @@ var (
 	ErrStateMachine = errors.New("state machine stopped")
 	// ErrDisk: a write or fsync of the log, mark or snapshot failed or did not return in time. It is never retried.
 	ErrDisk = errors.New("raft disk failed")
+	// ErrStalled comes with ErrDisk if the write has not failed, but is late.
+	ErrStalled = errors.New("the disk stalls")
 	// ErrNoQuorum: no leader accepted the request before the context ended; nothing was proposed.
 	ErrNoQuorum = errors.New("no quorum")
 	// ErrUnknownOutcome: the command was proposed, but whether it was or will be applied is not known.
