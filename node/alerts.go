@@ -26,6 +26,7 @@ func newAlerts(n *Node) *alert.Service {
 		Nodes: func() []place.Node {
 			return slices.DeleteFunc(slices.Clone(m.Topology().Placed()), isRevoked)
 		},
+		Degraded: func() bool { return n.archive.Repairer().Status().Degraded },
 		Check: func(ctx context.Context) map[place.NodeID][]alert.Fault {
 			return faultsOf(n.health.RingFindings(ctx))
 		},

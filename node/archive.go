@@ -33,7 +33,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 		Ring: self.Ring, Self: self.Node, Catalog: m.Catalog(), Vault: m.Vault(),
 		Store: func(cb dicomsvc.Callbacks) (*erasure.Store, error) { return n.openStore(cb, destroyed) },
 
-		Topology: m.Topology().Placed, Settled: m.CaughtUp, Leads: m.Ring().IsLeader, RingTime: m.Clocks().Median,
+		Topology: m.Topology().Places, Settled: m.CaughtUp, Leads: m.Ring().IsLeader, RingTime: m.Clocks().Median,
 		CatchUp: m.CatchUpIfLed, Gather: m.Gatherer().Gather, GatherHeld: m.Gatherer().GatherHeld,
 		Tenure: m.Tenure(), Following: m.Following,
 

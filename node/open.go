@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"osteon/dicomsvc/offsite"
 	"osteon/erasure"
@@ -70,7 +71,10 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	}
 	n.backups = n.newBackups()
 	n.restorer = n.newRestorer()
-	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow})
+	n.duties = safety.NewDuties(safety.DutiesConfig{
+		Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow,
+		Callers: func() map[string]time.Time { return n.servers.SCP().Callers() },
+	})
 	if err := n.openServers(); err != nil {
 		return nil, errors.Join(err, n.archive.Close(), n.audit.store.Close(), m.Close())
 	}

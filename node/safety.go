@@ -46,6 +46,9 @@ func (n *Node) openSafety() {
 		RepairRate:   func() float64 { return n.archive.Repairer().Status().Rate },
 		Unrepairable: func(p *catalog.Pack) bool { return n.archive.Scrubber().IsUnrepairable(p) },
 		Damaged:      func() []place.PackID { return n.archive.Scrubber().DamagedPacks() },
+		Reserve: func(ctx context.Context, nodes []place.Node) room.Reserve {
+			return n.archive.Ring().Reserve(ctx, nodes)
+		},
 	})
 	n.driller = safety.NewDriller(safety.DrillerConfig{
 		Member: n.member, Schedule: n.cfg.Drill,

@@ -26,6 +26,7 @@ func TestF37NodesLeaveUnderLoad(t *testing.T) {
 		r.eventually("sealed: "+in.study, func() bool { return a1.admin().Seal(context.Background(), in.study) == nil })
 		sealed = append(sealed, in)
 	}
+	r.mustStore(r.node("c2"), noiseInstance(4, 1, 1, 1000, 1))
 	load := startTraffic([]*testNode{a1, b1}, 100)
 
 	if got := osteon(t, "node", "remove", "c2", "--dir", a1.Dir); got.code != exitFailed {
@@ -48,6 +49,9 @@ func TestF37NodesLeaveUnderLoad(t *testing.T) {
 	if !change.Done || change.Shards+change.Copies > 0 || change.Lost > 0 {
 		t.Errorf("remove after the drain: %+v, want nothing held", change)
 	}
+	if len(change.Callers) == 0 {
+		t.Errorf("remove: %+v, want the AE that has called c2", change)
+	}
 	r.awaitEvent("down", "c2")
 
 	a2 := r.node("a2")
@@ -61,7 +65,7 @@ func TestF37NodesLeaveUnderLoad(t *testing.T) {
 		Token admin.TokenResult
 	}
 	must(t, &replaced, "node", "replace", "a2", "--dir", a1.Dir)
-	if !replaced.Done || replaced.Token.Site != "a" {
+	if !replaced.Done || !replaced.KeepsPlace || replaced.Token.Site != "a" {
 		t.Errorf("replace: %+v, want a token for site a", replaced)
 	}
 

@@ -2,11 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/credential"
 	"osteon/cmd/osteon/term"
 	"osteon/node/admin"
 	"osteon/node/config"
@@ -20,8 +24,8 @@ type nodeCmd struct {
 	Cordon       nodeCordonCmd   `cmd:"" help:"Stop placing new data on a node. It keeps its existing data. To undo, run osteon node uncordon."`
 	Uncordon     nodeUncordonCmd `cmd:"" help:"Return a node to service after cordon, drain or revoke. After osteon recover, the ID of a removed node takes that node back."`
 	Drain        nodeDrainCmd    `cmd:"" help:"Move all data off a node so that it can be removed. To cancel, run osteon node uncordon."`
-	Remove       nodeRemoveCmd   `cmd:"" help:"Permanently remove a drained or dead node. A dead node's data is rebuilt from the other nodes."`
-	Replace      nodeReplaceCmd  `cmd:"" help:"Remove a dead node and print a token with which its replacement joins the same site."`
+	Remove       nodeRemoveCmd   `cmd:"" help:"Permanently remove a drained or dead node. The ring shrinks, which can rewrite the archive. If a new machine will come, use osteon node replace."`
+	Replace      nodeReplaceCmd  `cmd:"" help:"Remove a dead node, keep its place, and print a token with which its replacement joins the same site."`
 	Revoke       nodeRevokeCmd   `cmd:"" help:"Make every node refuse this node's certificate at once, for example after a theft. A thief who also has its root.key can issue new certificates until you run osteon key rotate."`
 	RestartCheck nodeRestartCmd  `cmd:"" help:"Check whether a node can be restarted safely now. Exits with code 1 if a service would stop."`
 }
@@ -92,7 +96,7 @@ func (g *Globals) changeNode(ctx context.Context, act string, f dutyFlags, force
 	if err != nil {
 		return err
 	}
-	r, err := client.ChangeNode(ctx, f.Node, act, safety.DutyRequest{Why: f.Why, Force: force, DryRun: f.DryRun})
+	r, err := g.sendChange(ctx, client, act, f, force)
 	if err != nil {
 		return err
 	}
@@ -100,13 +104,46 @@ func (g *Globals) changeNode(ctx context.Context, act string, f dutyFlags, force
 		printDuty(w, r, "AFTER")
 		switch {
 		case r.Done && act == "drain":
-			fmt.Fprintf(w, "next      follow the progress with osteon job list\n"+
+			fmt.Fprintf(w, "next      follow the progress with osteon job list, and point the node's senders elsewhere\n"+
 				"          when osteon node list shows the node as drained, run osteon node remove %s\n", r.Node)
 		case r.Done && act == "revoke":
 			fmt.Fprintf(w, "next      run osteon node remove %s to make this final, or osteon node uncordon %s to undo it\n", r.Node, r.Node)
 			fmt.Fprintln(w, "stolen?   run osteon key rotate --reason WHY now; until then a thief with its root.key can pose as another node")
 		}
 	})
+}
+
+// rewriteNotice is the time that a person has to stop a rewrite. A question would block scripts.
+const rewriteNotice = 15 * time.Second
+
+// sendChange changes a node. If that rewrites packs, it shows the cost first.
+func (g *Globals) sendChange(ctx context.Context, client *admin.Client, act string, f dutyFlags, force bool) (safety.DutyResult, error) {
+	if !f.DryRun && (act == "drain" || act == "remove" || act == "replace") {
+		r, err := client.ChangeNode(ctx, f.Node, act, safety.DutyRequest{DryRun: true})
+		if err != nil {
+			return r, err
+		}
+		printRewrite(g.stderr, r.Rewrite)
+		if r.Rewrite != nil && credential.OnTerminal() {
+			fmt.Fprintf(g.stderr, "This begins in %s. Press Ctrl-C to leave the ring as it is.\n", rewriteNotice)
+			select {
+			case <-ctx.Done():
+				return r, ctx.Err()
+			case <-time.After(rewriteNotice):
+			}
+		}
+	}
+	return client.ChangeNode(ctx, f.Node, act, safety.DutyRequest{Why: f.Why, Force: force, DryRun: f.DryRun})
+}
+
+func printRewrite(w io.Writer, r *safety.Rewrite) {
+	if r == nil {
+		return
+	}
+	fmt.Fprintf(w, "rewrite   the smaller ring reseals about %d packs: it writes %s, frees %s, and has room for %s\n"+
+		"          dense packs can grow, and an off-ring copy gets these packs again\n"+
+		"          to avoid this, join the new node first, or use osteon node replace in a finalized ring\n",
+		r.Packs, term.Bytes(r.Bytes), term.Bytes(r.Frees), term.Bytes(r.Room))
 }
 
 // printDuty prints what a change does, or did; after heads what is survived then.
@@ -120,6 +157,18 @@ func printDuty(w io.Writer, r safety.DutyResult, after string) {
 		fmt.Fprintf(w, "until     %s, or until osteon site resume %s\n", r.Until.Local().Format(time.DateTime), r.Site)
 	}
 	printPreflight(w, r.Preflight, after)
+	if !r.Done { // otherwise sendChange has shown it
+		printRewrite(w, r.Rewrite)
+	}
+	if r.KeepsPlace {
+		fmt.Fprintf(w, "place     kept for the next node that joins site %s; osteon node remove %s gives it up\n", r.Site, r.Node)
+	}
+	for _, title := range slices.Sorted(maps.Keys(r.Callers)) {
+		fmt.Fprintf(w, "caller    %q last called this node at %s; point it at another node\n", title, r.Callers[title].Local().Format(time.DateTime))
+	}
+	if r.CallersUnknown {
+		fmt.Fprintln(w, "caller    the node did not say which AEs call it; check your devices")
+	}
 	for _, s := range r.Stops {
 		fmt.Fprintf(w, "risk      %s\n", s)
 	}
@@ -194,7 +243,12 @@ type nodeReplaceCmd struct {
 }
 
 func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	r, err := client.ChangeNode(ctx, c.Node, "remove", safety.DutyRequest{Why: c.Why, Force: c.Force, DryRun: c.DryRun})
+	r, err := g.sendChange(ctx, client, "replace", c.dutyFlags, c.Force)
+	if errors.Is(err, config.ErrUsage) { // an earlier release; any other misuse fails again
+		if r, err = g.sendChange(ctx, client, "remove", c.dutyFlags, c.Force); err == nil {
+			fmt.Fprintln(g.stderr, "This node's release keeps no place, so the ring may rewrite the archive until the new node joins.")
+		}
+	}
 	if err != nil {
 		return err
 	}

@@ -70,10 +70,15 @@ func repairLine(s repair.Status) string {
 	add(s.Stuck, "%d of them have no node to go to: add one", s.Stuck)
 	add(s.NoRoom, "%d shards wait for %s more disk space, because the free space is kept for new images", s.NoRoom, term.Bytes(s.NoRoomBytes))
 	add(s.Resting, "%d shards are at nodes that may come back", s.Resting)
+	add(s.Vacant, "%d nodes have yet to be replaced", s.Vacant)
+	add(s.Level, "%d shards (%s) have yet to move to new, returned or emptier nodes", s.Level, term.Bytes(s.LevelBytes))
+	add(s.Weak, "%d packs (%s) survive less than they should until they are resealed: osteon job list", s.Weak, term.Bytes(s.WeakBytes))
+	if s.Outdated {
+		parts = append(parts, "this node has not checked the shards since it started or the ring changed")
+	}
 	if len(parts) == 0 {
 		parts = append(parts, "every shard is in its place")
 	}
-	add(s.Weak, "%d packs (%s) survive less than they should until they are resealed: osteon job list", s.Weak, term.Bytes(s.WeakBytes))
 	if s.Estimated && s.Shards+s.Weak > 0 {
 		parts = append(parts, "the numbers of shards and of packs to reseal are estimates")
 	}

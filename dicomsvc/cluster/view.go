@@ -72,6 +72,7 @@ func New(cfg Config) *View {
 func (v *View) Self() place.NodeID { return v.cfg.Self }
 
 // Nodes returns the ring's data nodes, this one included. The caller must not change the slice.
+// The list includes vacant places, whose nodes will not return.
 func (v *View) Nodes() []place.Node { return v.cfg.Topology() }
 
 // Settled reports whether Nodes has caught up with the ring since this node started. Until then,

@@ -33,6 +33,7 @@ func (l *leveling) add(job repairJob, weight catalog.PackTotals, here bool) {
 // level adds shards that nodes take from fuller ones when they are much emptier than the ring: they are
 // new, or have larger disks. No more moves than makes them as full as the ring. held is what each node has.
 func (r *Repairer) level(ctx context.Context, v *ringView, held map[place.NodeID]int64, moves *leveling) error {
+	r.onlyLevels = moves.shards == 0
 	nodes := map[place.NodeID]diskFill{}
 	var ring diskFill
 	for _, n := range v.nodes {

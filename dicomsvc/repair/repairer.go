@@ -39,6 +39,12 @@ type Status struct {
 	// Estimated is set if too many packs need work for one survey. The figures that depend on where
 	// a shard can go, or on rules, then come from a sample. Urgent and Unreadable are always exact.
 	Estimated bool `json:"estimated,omitempty"`
+	// Outdated is set until this node has surveyed the packs with the nodes as they are now.
+	Outdated bool `json:"outdated,omitempty"`
+	// Vacant counts the places of removed or revoked nodes that wait for a replacement.
+	Vacant int `json:"vacant,omitempty"`
+	// Degraded is set until the packs are known to have their redundancy back.
+	Degraded bool `json:"degraded,omitempty"`
 	// Stalled is set if shards wait, and their number has not changed for half an hour.
 	Stalled bool `json:"stalled,omitempty"`
 	// Paused: an admin stopped repairs.
@@ -128,12 +134,16 @@ type Repairer struct {
 	retries retries
 	sampler sampler
 
+	onlyLevels bool // none of the moves in Status.Level makes a pack safer
+
 	made, madeBytes, failed, busy atomic.Int64 // busy: nanoseconds
 
 	mu         sync.Mutex
 	status     Status
-	progressAt time.Time       // when status.Shards last changed
-	studies    map[string]bool // unsealed ones with a copy too few
+	progressAt time.Time                   // when status.Shards last changed
+	studies    map[string]bool             // unsealed ones with a copy too few
+	surveyed   map[place.NodeID]place.Node // the nodes at the start of the last survey
+	spreads    bool                        // that survey found moves that make packs safer
 }
 
 type shardName struct {
@@ -155,8 +165,18 @@ func New(cfg Config) *Repairer {
 // Status returns the state of repair as this node sees it.
 func (r *Repairer) Status() Status {
 	r.mu.Lock()
-	s := r.status
+	s, surveyed, spreads := r.status, r.surveyed, r.spreads
 	r.mu.Unlock()
+	nodes := r.cfg.Ring.Nodes()
+	s.Outdated = surveyed == nil || len(nodes) != len(surveyed)
+	for _, n := range nodes {
+		s.Outdated = s.Outdated || !n.Like(surveyed[n.ID])
+		if n.Vacant {
+			s.Vacant++
+		}
+	}
+	s.Degraded = s.Outdated || spreads ||
+		s.Vacant+s.Awaited+s.Stuck+s.NoRoom+s.Urgent+s.Unreadable+s.Weak > 0 || s.Stalled
 	s.Paused = r.cfg.Policy.Paused != nil && r.cfg.Policy.Paused()
 	s.Made, s.MadeBytes, s.Failed = r.made.Load(), r.madeBytes.Load(), r.failed.Load()
 	if busy := time.Duration(r.busy.Load()); busy > 0 {
@@ -212,11 +232,15 @@ func (r *Repairer) Run(ctx context.Context) {
 		if now.Before(due) && due.Sub(now) <= pause {
 			continue
 		}
+		r.onlyLevels = false
 		jobs, more, err := r.survey(ctx)
 		if err != nil {
 			r.cfg.Ring.Jobs().Report(ctx, name, err)
 			continue
 		}
+		r.mu.Lock()
+		r.surveyed, r.spreads = r.nodes, r.status.Level > 0 && !r.onlyLevels
+		r.mu.Unlock()
 		took, goOn := r.cfg.Now().Sub(now), false
 		switch {
 		case len(jobs) == 0 && r.await.lost == 0:
@@ -265,7 +289,7 @@ func (r *Repairer) look() (changed bool) {
 		seen[n.ID] = n
 		if _, away := r.away[n.ID]; n.Live {
 			delete(r.away, n.ID)
-		} else if !away && slices.Contains(r.givenUp, n.ID) {
+		} else if n.Vacant || !away && slices.Contains(r.givenUp, n.ID) {
 			r.away[n.ID] = now.Add(-r.cfg.Policy.Grace)
 		} else if !away {
 			r.away[n.ID] = now

@@ -57,7 +57,7 @@ func (v *ringView) worthwhile(p *catalog.Pack, moves []place.Move) []place.Move 
 	for i := len(moves) - 1; i >= 0; i-- {
 		from, with := p.Placement[moves[i].Index], after(moves)
 		n, listed := v.by[from.Node]
-		isOrdered := !listed || n.Draining || n.Live && !v.lost[from.Disk]
+		isOrdered := !listed && !v.hasHeir(with, from.Site) || n.Draining || n.Live && !v.lost[from.Disk]
 		if to := moves[i].To; isOrdered || to.Site == from.Site || place.Held(with, to.Node) == 1 {
 			continue
 		}
@@ -67,6 +67,13 @@ func (v *ringView) worthwhile(p *catalog.Pack, moves []place.Move) []place.Move 
 		}
 	}
 	return moves
+}
+
+// hasHeir reports whether a site has a node for one more shard, even if that node is not up yet.
+func (v *ringView) hasHeir(p place.Placement, site place.SiteID) bool {
+	return slices.ContainsFunc(v.nodes, func(n place.Node) bool {
+		return n.Site == site && n.Data && !n.Cordoned && place.Held(p, n.ID) == 0
+	})
 }
 
 // doubled counts the readable shards of p that share a node with an earlier one.

@@ -85,7 +85,8 @@ type Server struct {
 
 	mu sync.Mutex
 
-	turns map[string]chan struct{} // by destination: one place for each association that may be open
+	turns  map[string]chan struct{} // by destination: one place for each association that may be open
+	called map[string]time.Time     // the last accepted association of each title
 }
 
 // New returns a server; it serves nothing before Serve.
@@ -147,6 +148,7 @@ func (s *Server) Associate(ctx context.Context, r *dul.Request) dimse.Decision {
 	answer.IdentityResponse = identity
 	restrict(r, answer, s.permitted(principal))
 	s.noteContexts(r, answer)
+	s.noteCaller(r.CallingAE)
 	return dimse.Decision{Acceptance: answer, Identified: true, Value: &caller{
 		principal: principal,
 		title:     r.CallingAE,

@@ -104,10 +104,23 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 	if p.Dead.Bytes > 0 && p.Dead.Bytes >= p.ReceivedBytes()/resealDeadShare {
 		return "part of it was deleted", true
 	}
-	if !j.plan.Fallback && j.wastesSpace(p) {
+	if !j.plan.Fallback && j.wastesSpace(p) && !j.isCordonedOff(whole) {
 		return "it takes more space than it needs", true
 	}
 	return "", false
+}
+
+// isCordonedOff reports whether a cordon may be the reason why a new pack would survive less than
+// an old one. A cordon is no decision to shrink the ring.
+func (j *resealJudge) isCordonedOff(old place.Survive) bool {
+	return !j.plan.Survives.Meets(old) &&
+		slices.ContainsFunc(j.nodes, func(n place.Node) bool { return n.Data && n.Cordoned && !n.Draining })
+}
+
+// WouldReseal reports whether a ring of these nodes replaces p by a pack of the plan.
+func WouldReseal(p catalog.Pack, plan place.Plan, nodes []place.Node) bool {
+	why, _ := (&resealJudge{nodes: nodes, plan: plan}).reason(&catalog.StudyPack{Pack: p})
+	return why != ""
 }
 
 // wastesSpace reports whether a new pack would be a tenth smaller.

@@ -338,7 +338,7 @@ func (s *Sealer) isLost(nodes []place.Node, p *catalog.Pack) bool {
 		return true
 	}
 	return place.Survives(p.Geometry, place.Lost(nodes).Strike(p.Placement), func(id place.NodeID) bool {
-		return slices.ContainsFunc(nodes, func(n place.Node) bool { return n.ID == id })
+		return slices.ContainsFunc(nodes, func(n place.Node) bool { return n.ID == id && !n.Vacant })
 	}) == place.SurviveLost
 }
 

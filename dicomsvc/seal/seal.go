@@ -350,6 +350,8 @@ func (t *attempt) nodes() []place.Node {
 	nodes := t.sealer.cfg.Ring.Nodes()
 	if t.anew != nil {
 		nodes = t.anew.reserve.Limit(nodes, 0)
+	} else { // new studies must not wait for a replacement
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n place.Node) bool { return n.Vacant })
 	}
 	nodes = room.Placeable(nodes)
 	for i := range nodes {

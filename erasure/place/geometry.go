@@ -50,6 +50,9 @@ type Node struct {
 	Paused bool
 	// Data is false for a witness, which votes and holds no shards.
 	Data bool
+	// Vacant marks the place of a node that was shut out and awaits its replacement. It counts as a
+	// node that is down, so the ring keeps its shape.
+	Vacant bool
 }
 
 // NoRoom is the free space of a node to which no shard is moved, since it would refuse it.

@@ -41,7 +41,7 @@ func (a ringClient) State(ctx context.Context) (s StateReport, err error) {
 	return s, a.call(ctx, "GET", "/v1/state", nil, &s)
 }
 
-// ChangeNode cordons, uncordons, drains, removes or revokes a node, by its name or ID; restart-check only says what its restart does.
+// ChangeNode cordons, uncordons, drains, removes, replaces or revokes a node, by its name or ID; restart-check only says what its restart does.
 // Errors: ErrNotFound, ErrUsage, ErrRing, and others that say what would be lost without Force.
 func (a ringClient) ChangeNode(ctx context.Context, node, act string, req safety.DutyRequest) (r safety.DutyResult, err error) {
 	return r, a.call(ctx, "POST", "/v1/nodes/"+url.PathEscape(node)+"/"+act, req, &r)

@@ -83,7 +83,7 @@ func table(h handlers) []Route {
 			answer(h.ring.finalizeUpgrade)},
 		{"POST", "/v1/clock/confirm", access.Operate, "Trust the time that most machines show, if it is within a day of the given time.",
 			answerTo(ringBytesMax, h.ring.confirmClocks)},
-		{"POST", "/v1/nodes/{node}/{act}", access.Operate, "Cordon, uncordon, drain, remove or revoke a node, or check its restart.",
+		{"POST", "/v1/nodes/{node}/{act}", access.Operate, "Cordon, uncordon, drain, remove, replace or revoke a node, or check its restart.",
 			answerTo(ringBytesMax, h.ring.changeNode)},
 		{"POST", "/v1/sites/{site}/{act}", access.Operate, "Pause or resume a site.",
 			answerTo(ringBytesMax, h.ring.changeSite)},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,8 +44,8 @@ func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskReq
 	}
 	if !req.Lost {
 		r.Lost = 0 // nothing is gone
-		if room := mg.roomElsewhere(e.Disk); r.Preflight.Bytes > room {
-			r.Stops = append(r.Stops, fmt.Sprintf("it holds %d MB of shards, and all other disks of the ring have room for %d MB", r.Preflight.Bytes>>20, room>>20))
+		if r.Stops, err = mg.assessor.LackOfRoom(ctx, mg.id.Node, e.Disk); err != nil {
+			return r, err
 		}
 	}
 	if req.DryRun || e.Retired || e.Failed == CalledLost || r.State == catalog.DiskRetiring.String() && !req.Lost {
@@ -104,28 +103,6 @@ func (mg *Manager) withoutDisk(ctx context.Context, disk place.DiskID, lost bool
 		}
 	}
 	return mg.assessor.Preflight(ctx, then, mg.member.Voters(), place.NodeID{}, func(s place.Slot) bool { return s.Disk == disk })
-}
-
-// roomElsewhere returns the bytes for which the ring has room on other disks than one of this node; more than there are where it is not known.
-func (mg *Manager) roomElsewhere(disk place.DiskID) (room int64) {
-	for _, m := range mg.topo.Placed() {
-		if !m.Live || !m.Data || m.Cordoned {
-			continue
-		}
-		switch m.Free {
-		case 0:
-			return math.MaxInt64
-		case place.NoRoom:
-		default:
-			room += m.Free
-		}
-		for _, d := range m.Disks {
-			if d.ID == disk && d.Free > place.NoRoom {
-				room -= d.Free
-			}
-		}
-	}
-	return room
 }
 
 // ErrServed means that a process is serving the node's directory.

@@ -41,7 +41,7 @@ func (rep *Reporter) quickChecks(ctx context.Context) []Finding {
 	}
 	jobs, _ := rep.member.AskJobs(ctx, rep.id.Node) // it cannot fail for this node
 	found = slices.Concat(found, rep.concerns(ctx), jobWarnings([]NodeJobs{{Node: rep.id.Name, JobReport: jobs}}))
-	if !errors.Is(rep.cfg.Ready(), status.ErrDraining) { // a drain is planned
+	if !errors.Is(rep.cfg.Ready(), status.ErrDraining) { // a stop or a removal is planned
 		found = append(found, rep.readiness())
 	}
 	return shareable(identify(rep.id.Name, slices.DeleteFunc(found, isCalm)))

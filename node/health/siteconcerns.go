@@ -2,12 +2,13 @@ package health
 
 import (
 	"context"
+	"fmt"
 
 	"osteon/node/safety"
 )
 
-// siteConcerns reports a missing witness, too little room for an outage, a lowered floor for Storage
-// Commitment, and requests that an outage holds up.
+// siteConcerns reports a missing witness or replacement, too little room for an outage, a lowered
+// floor for Storage Commitment, and requests that an outage holds up.
 func (rep *Reporter) siteConcerns(ctx context.Context) (list []Finding) {
 	warn := func(check string, a *safety.Advice) {
 		list = append(list, Finding{Check: check, Health: HealthWarn, Found: a.Found, Remedy: a.Remedy})
@@ -23,6 +24,16 @@ func (rep *Reporter) siteConcerns(ctx context.Context) (list []Finding) {
 	}
 	if a := rep.cfg.Assessor.Outlook().Advice; a != nil {
 		warn("capacity", a)
+	}
+	for _, n := range rep.topo.Places() {
+		if rep.topo.Removed(n.ID) {
+			list = append(list, Finding{
+				Check: "replacement", Key: "replacement " + n.Name, Health: HealthWarn, Works: worksRedundant,
+				Found: fmt.Sprintf("site %s waits for the replacement of node %s", n.Site, n.Name),
+				Remedy: fmt.Sprintf("Join a new machine at that site. If none will come, "+
+					"osteon node remove %s --dry-run shows the cost of doing without it.", n.ID),
+			})
+		}
 	}
 	floor := rep.cfg.Assessor.Floor()
 	if floor.Lowered != nil {

@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
 
@@ -77,11 +78,16 @@ func (g *Gatherer) Spread(ctx context.Context, study string) bool {
 
 func (g *Gatherer) otherDataNodes() (n int) {
 	for _, m := range g.m.topo.Placed() {
-		if m.ID != g.m.id.Node && m.Data {
+		if m.ID != g.m.id.Node && g.takesStores(m) {
 			n++
 		}
 	}
 	return n
+}
+
+// takesStores reports whether a node may hold images that the catalog does not list yet.
+func (g *Gatherer) takesStores(n place.Node) bool {
+	return n.Data || n.Live && g.m.topo.Duty(n.ID).Duty == catalog.DutyDrained
 }
 
 // rests reports whether a study is known here and all sealed.
@@ -122,7 +128,7 @@ func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, m := range g.m.topo.Placed() {
-		if m.ID == g.m.id.Node || !m.Live || !m.Data {
+		if m.ID == g.m.id.Node || !m.Live || !g.takesStores(m) {
 			continue
 		}
 		asked.Go(func() { // ends with ctx at the latest

@@ -62,6 +62,9 @@ type Request struct {
 	Held string `json:"held,omitempty"`
 	// Repair asks for its dicomsvc.RepairStatus.
 	Repair bool `json:"repair,omitempty"`
+	// Leave asks which AEs call the node. If it is true, a drained node also empties its journal.
+	// Package safety defines the answer.
+	Leave *bool `json:"leave,omitempty"`
 	// Warm asks the node to keep hot copies of this study; the answer is a WarmStudy.
 	Warm string `json:"warm,omitempty"`
 	// Replica asks for the hash of the node's catalog at this index; the answer is a replicaHash.
@@ -200,6 +203,7 @@ const (
 	CallFindings
 	CallAlerts
 	CallReach
+	CallLeave
 	callCount
 )
 
@@ -217,6 +221,8 @@ func (r Request) call() Call {
 		return CallReach
 	case r.Repair:
 		return CallRepair
+	case r.Leave != nil:
+		return CallLeave
 	case r.Warm != "":
 		return CallWarm
 	case r.Sessions != nil:

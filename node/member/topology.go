@@ -38,6 +38,7 @@ type Topology struct {
 type members struct {
 	nodes     []catalog.Node
 	placed    []place.Node // data nodes, for placement
+	places    []place.Node // see Places
 	addresses map[place.NodeID]string
 	refused   map[place.NodeID]error // why the link lets a node in no more
 	duties    map[place.NodeID]catalog.DutyRecord
@@ -125,6 +126,9 @@ func (t *Topology) refresh(ctx context.Context) error {
 		}
 		t.addDisks(&p, disks)
 		m.placed = append(m.placed, p)
+	}
+	if err := t.readPlaces(m); err != nil {
+		return fmt.Errorf("read vacant places from the catalog: %w", err)
 	}
 	for id := range m.refused {
 		if t.spares != nil && !t.spares(id, m.placed) {

@@ -22,3 +22,27 @@ func TestRemovedNodeIsNamedAsSuch(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestEachNewNodeFillsOnePlace(t *testing.T) {
+	nodes := []catalog.Node{{ID: place.NodeID{1}, Site: "c"}, {ID: place.NodeID{2}, Site: "c"}}
+	joined := map[place.NodeID]int{{1}: 2, {2}: 2}
+	for i, step := range []struct {
+		joins catalog.Node
+		want  int
+	}{
+		{catalog.Node{Site: "d"}, 2},
+		{catalog.Node{Site: "c", Role: catalog.RoleWitness}, 2},
+		{catalog.Node{Site: "c", ID: place.NodeID{3}}, 1},
+		{catalog.Node{Site: "c"}, 0},
+		{catalog.Node{Site: "c"}, 0},
+	} {
+		nodes = append(nodes, step.joins)
+		if got := unfilled(nodes, joined); len(got) != step.want {
+			t.Errorf("step %d: got %v, want %d places", i, got, step.want)
+		}
+	}
+	joined[place.NodeID{3}] = everJoined(nodes, "c")
+	if got := unfilled(nodes, joined); len(got) != 1 || got[0].ID != (place.NodeID{3}) {
+		t.Errorf("got %v, want the place of the replacement that died", got)
+	}
+}

@@ -63,6 +63,9 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 			t.Fatalf("drain: %+v, %v", r, err)
 		}
 		s.ring.Await("c1 drained", func() bool { return s.stateOf("b1", "c1") == "drained" })
+		if r = sure(s.change("b1", "c1", "remove", safety.DutyRequest{DryRun: true})); r.Copies > 0 {
+			t.Errorf("an idle node is drained with %d unsealed instances", r.Copies)
+		}
 		for _, m := range s.node("b1").Node().Topology() {
 			if m.Data != (m.Name != "c1") {
 				t.Errorf("%s is asked to keep data: %t", m.Name, m.Data)

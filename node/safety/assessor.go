@@ -33,6 +33,8 @@ type AssessorConfig struct {
 	// Damaged lists, once each, the packs for which Unrepairable may be true. If it is nil, every
 	// pack is asked about.
 	Damaged func() []place.PackID
+	// Reserve returns the room that repair leaves at each node. If it is nil, repair leaves none.
+	Reserve func(context.Context, []place.Node) room.Reserve
 }
 
 // An Assessor works out which losses the ring survives, now or after a change. It changes nothing.
@@ -48,6 +50,7 @@ type Assessor struct {
 	repairLimit  int64
 	intake       func(context.Context) (room.Demand, int64, error)
 	outlook      atomic.Pointer[Outlook]
+	reserve      func(context.Context, []place.Node) room.Reserve
 
 	few  atomic.Int64           // safetyFew
 	last atomic.Pointer[census] // nil: nobody has asked yet
@@ -56,9 +59,12 @@ type Assessor struct {
 // NewAssessor returns an Assessor. Call Run to keep the count of a large archive up to date.
 func NewAssessor(cfg AssessorConfig) *Assessor {
 	as := &Assessor{
-		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack, damaged: cfg.Damaged,
+		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack, damaged: cfg.Damaged, reserve: cfg.Reserve,
 		versions: cfg.Versions, wantedOf: cfg.Wanted, repairRate: cfg.RepairRate, unrepairable: cfg.Unrepairable,
 		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake,
+	}
+	if as.reserve == nil {
+		as.reserve = func(context.Context, []place.Node) room.Reserve { return nil }
 	}
 	as.few.Store(safetyFew)
 	return as

@@ -2,14 +2,19 @@ package safety
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 const (
@@ -18,14 +23,24 @@ const (
 	drainShare = 20
 	// drainSeal bounds how long one study may take to be sealed before the others have their turn.
 	drainSeal = 10 * time.Minute
+	// drainRefills is how often a drain seals the journal before it stops waiting for it to be empty.
+	// Scanners may never pause for long enough.
+	drainRefills = 3
+	// A node that is being removed has leaveTimeout to empty its journal. It accepts stores again if it
+	// is still a member leaveHold later.
+	leaveTimeout = 30 * time.Second
+	leaveHold    = 10 * time.Second
+	leavePoll    = 250 * time.Millisecond
+	// callersKept is how long an AE counts as a caller. Some devices are used once a week.
+	callersKept = 7 * day
 )
 
-// A node that drains loses its shards to the ring's repair and goes on taking stores meanwhile, for that may take days. When no shard
-// names it any more it refuses stores, has sealed what only journals have, and says that it is drained.
+// A node that drains loses its shards to the ring's repair. When no shard names it any more, it seals
+// its journal and says that it is drained. It accepts stores until an admin removes it.
 
-// Run does this node's part of its own drain until ctx ends. It accepts stores again if the drain
-// is called off.
+// Run does this node's part of its own drain and removal until ctx ends.
 func (du *Duties) Run(ctx context.Context) {
+	du.member.Handle(member.CallLeave, du.answerLeave)
 	const name = "drain this node"
 	pause := drainEvery
 	for {
@@ -35,7 +50,11 @@ func (du *Duties) Run(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		pause = drainEvery
-		switch du.topo.Duty(du.id.Node).Duty {
+		duty := du.topo.Duty(du.id.Node).Duty
+		if !du.id.Witness && duty != catalog.DutyRemoved && du.leaving.Load() == 0 {
+			du.journal.Reinstate() // a removal may have failed
+		}
+		switch duty {
 		case catalog.DutyDraining:
 			began := du.env.Now()
 			err := du.drain(ctx)
@@ -45,14 +64,9 @@ func (du *Duties) Run(ctx context.Context) {
 			}
 			du.member.Jobs().Report(ctx, name, err)
 			pause = max(pause, drainShare*du.env.Now().Sub(began))
-		case catalog.DutyDrained:
-			du.member.Jobs().Forget(name)
-			du.journal.Retire()
 		default:
 			du.member.Jobs().Forget(name)
-			if !du.id.Witness {
-				du.journal.Reinstate()
-			}
+			du.refills = 0
 		}
 	}
 }
@@ -67,36 +81,94 @@ func (du *Duties) drain(ctx context.Context) error {
 		return err
 	}
 	if held.Shards > 0 {
-		du.journal.Reinstate() // it may have got some since
 		return drainWait{fmt.Errorf("shards left to move: %d", held.Shards)}
 	}
 	if plant.Is(plant.DrainedEarly) {
 		return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
 	}
-	du.journal.Retire()
-	if err := du.sealOwn(ctx); err != nil {
+	studies, err := du.emptyJournal(ctx)
+	if du.refills += min(studies, 1); err != nil && (du.refills < drainRefills || !errors.As(err, new(drainWait))) {
 		return err
-	}
-	left, err := du.journal.Owed(ctx)
-	if err != nil {
-		return err
-	}
-	if left > 0 {
-		return drainWait{fmt.Errorf("instances left to seal: %d", left)}
 	}
 	return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
 }
 
+// emptyJournal seals this node's studies. It returns a drainWait while the ring needs the journal.
+func (du *Duties) emptyJournal(ctx context.Context) (studies int, err error) {
+	if studies, err = du.sealOwn(ctx); err != nil {
+		return 0, err
+	}
+	left, err := du.journal.Owed(ctx)
+	if err == nil && left > 0 {
+		err = drainWait{fmt.Errorf("instances left to seal: %d", left)}
+	}
+	return studies, err
+}
+
+// askToLeave adds a running node's callers to r. If closes is set, the node also refuses stores and
+// empties its journal. A drained node of an earlier release has done that already.
+func (du *Duties) askToLeave(ctx context.Context, n catalog.Node, closes bool, r *DutyResult) error {
+	if n.ID == du.id.Node {
+		r.Callers = du.recentCallers()
+		return nil
+	}
+	timeout := member.QuorumTimeout
+	if closes {
+		timeout += leaveTimeout
+	}
+	asking, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	answer, err := du.member.Link().Call(asking, n.ID, link.KindAdmin, fmt.Appendf(nil, `{"leave":%t}`, closes))
+	r.CallersUnknown = err != nil || json.Unmarshal(answer, &r.Callers) != nil
+	switch refused, ok := errors.AsType[*link.RemoteError](err); {
+	case !closes || ok && refused.Code == member.CodeRefused:
+		return nil
+	case err != nil && du.topo.Live(n.ID):
+		return fmt.Errorf("node %s has not handed over its last images: %v.\n"+
+			"Point its senders at another node, and try again. To proceed anyway, add --force", n.Name, err)
+	}
+	return du.member.CatchUp(ctx)
+}
+
+func (du *Duties) answerLeave(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
+	if *req.Leave {
+		du.leaving.Add(1)
+		defer time.AfterFunc(leaveHold, func() { du.leaving.Add(-1) })
+		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+		defer cancel()
+		for {
+			du.journal.Retire()
+			_, err := du.emptyJournal(ctx)
+			if err == nil {
+				break
+			}
+			if load.Pause(ctx, leavePoll) != nil {
+				return nil, member.Refuse(member.CodeUnavailable, "%v", err)
+			}
+		}
+	}
+	return json.Marshal(du.recentCallers())
+}
+
+func (du *Duties) recentCallers() map[string]time.Time {
+	if du.callers == nil {
+		return nil
+	}
+	callers := du.callers()
+	maps.DeleteFunc(callers, func(_ string, at time.Time) bool { return du.env.Now().Sub(at) > callersKept })
+	return callers
+}
+
 // sealOwn seals the studies of which this node's journal has something that is not sealed.
-func (du *Duties) sealOwn(ctx context.Context) error {
+func (du *Duties) sealOwn(ctx context.Context) (count int, err error) {
 	studies := map[string]bool{}
-	err := du.assessor.eachCopied(ctx, func(study string, holders []place.NodeID) {
+	err = du.assessor.eachCopied(ctx, func(study string, holders []place.NodeID) {
 		if slices.Contains(holders, du.id.Node) {
 			studies[study] = true
 		}
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for study := range studies {
 		sealing, cancel := context.WithTimeout(ctx, drainSeal)
@@ -105,5 +177,5 @@ func (du *Duties) sealOwn(ctx context.Context) error {
 		}
 		cancel()
 	}
-	return err
+	return len(studies), err
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 const (
@@ -43,6 +45,14 @@ type DutyResult struct {
 	Preflight
 	// Stops names what would not go on.
 	Stops []string `json:"stops,omitempty"`
+	// KeepsPlace is set if the ring keeps the node's place for a replacement.
+	KeepsPlace bool `json:"keeps_place,omitempty"`
+	// Rewrite is set if the ring reseals packs for the nodes that remain.
+	Rewrite *Rewrite `json:"rewrite,omitempty"`
+	// Callers gives the last call of each AE that has called a leaving node in the last week, and since
+	// its start. CallersUnknown is set if the node runs but did not answer.
+	Callers        map[string]time.Time `json:"callers,omitempty"`
+	CallersUnknown bool                 `json:"callers_unknown,omitempty"`
 }
 
 // Journal is the part of this node's store path that a drain controls.
@@ -60,6 +70,8 @@ type DutiesConfig struct {
 	Journal  Journal
 	// Seal seals a study now and waits for the result.
 	Seal func(ctx context.Context, study string) error
+	// Callers returns the last call of each AE at this node, in a new map. It may be nil.
+	Callers func() map[string]time.Time
 }
 
 // Duties takes nodes and sites out of service and back. It assesses each change first, and refuses
@@ -70,22 +82,27 @@ type Duties struct {
 	policy   *Policy
 	journal  Journal
 	seal     func(context.Context, string) error
+	callers  func() map[string]time.Time
+
+	leaving atomic.Int32 // removals for which this node refuses stores
+	refills int          // passes of Run's drain that found unsealed studies
 }
 
 // NewDuties returns the Duties of the assessor's ring. Call Run so that this node can be drained.
 func NewDuties(cfg DutiesConfig) *Duties {
-	return &Duties{view: cfg.Assessor.view, assessor: cfg.Assessor, policy: cfg.Assessor.policy, journal: cfg.Journal, seal: cfg.Seal}
+	return &Duties{view: cfg.Assessor.view, assessor: cfg.Assessor, policy: cfg.Assessor.policy, journal: cfg.Journal, seal: cfg.Seal, callers: cfg.Callers}
 }
 
 // duties are the words of the command line for what a node is to do.
 var duties = map[string]catalog.Duty{
 	"cordon": catalog.DutyCordoned, "uncordon": catalog.DutyAll, "drain": catalog.DutyDraining,
-	"revoke": catalog.DutyRevoked, "remove": catalog.DutyRemoved,
+	"revoke": catalog.DutyRevoked, "remove": catalog.DutyRemoved, "replace": catalog.DutyRemoved,
 }
 
 // ChangeNode assesses an action on a node and then applies it. name is the node's name or ID. act
-// is cordon, uncordon, drain, remove or revoke; restart-check only assesses. Errors: ErrNotFound,
-// ErrUsage, catalog.ErrRaced, ErrRing, and others that say what would be lost.
+// is cordon, uncordon, drain, remove, replace or revoke; restart-check only assesses. replace removes
+// the node but keeps its place, and remove also gives up such a place.
+// Errors: ErrNotFound, ErrUsage, catalog.ErrRaced, ErrRing, and others that say what would be lost.
 func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, act string, req DutyRequest) (r DutyResult, err error) {
 	if err := du.member.CatchUpTopology(ctx); err != nil {
 		return r, err
@@ -100,6 +117,9 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 		}
 	}
 	m, err := du.topo.Find(name)
+	if vacant, ok := du.vacantPlace(name); ok && err != nil && act == "remove" {
+		return du.giveUp(ctx, by, vacant, req.DryRun)
+	}
 	if err != nil {
 		return r, err
 	}
@@ -118,7 +138,7 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 		then[at].Live = false
 	case !known:
 		return r, fmt.Errorf("%w: %.40q is not an action for a node; "+
-			"use cordon, uncordon, drain, remove, revoke or restart-check", config.ErrUsage, act)
+			"use cordon, uncordon, drain, remove, replace, revoke or restart-check", config.ErrUsage, act)
 	case duty == catalog.DutyAll:
 		then[at].Cordoned, then[at].Draining = false, false
 	case duty == catalog.DutyCordoned:
@@ -129,6 +149,14 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 	}
 	if duty == catalog.DutyDraining {
 		leaving = m.ID
+	}
+	shrinks := duty == catalog.DutyDraining || duty == catalog.DutyRemoved
+	if shrinks && live && m.Role == catalog.RoleData {
+		closes := duty == catalog.DutyRemoved && now == catalog.DutyDrained && !req.DryRun &&
+			m.ID != du.id.Node && (req.Force || len(du.stops(then, voters, Preflight{})) == 0)
+		if err := du.askToLeave(ctx, m, closes, &r); err != nil && !req.Force {
+			return r, err
+		}
 	}
 	if r.Preflight, err = du.assessor.Preflight(ctx, then, voters, leaving, func(s place.Slot) bool { return s.Node == m.ID }); err != nil {
 		return r, err
@@ -145,19 +173,69 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 			r.Stops = append(r.Stops, belowTarget(du.assessor.newPacksSurvive(then), promise))
 		}
 	}
+	r.KeepsPlace = act == "replace" && m.Role == catalog.RoleData && du.cat.Reached(setting.EditionVacancies)
+	if shrinks && !r.KeepsPlace {
+		if err := du.addCost(ctx, m.ID, duty, &r); err != nil {
+			return r, err
+		}
+	}
 	if !known || req.DryRun || duty == now {
 		return r, nil
 	}
 	if err := du.mayChange(m, duty, live, now, r, req.Force); err != nil {
 		return r, err
 	}
-	err = du.member.Do(ctx, by, catalog.SetDuty{Node: m.ID, Duty: duty, Why: req.Why, Held: r.Bytes, Seen: seen})
-	if err != nil {
+	commands := []catalog.Command{catalog.SetDuty{Node: m.ID, Duty: duty, Why: req.Why, Held: r.Bytes, Seen: seen}}
+	if r.KeepsPlace {
+		commands = append(commands, du.topo.KeepPlace(m))
+	} else if duty == catalog.DutyRemoved { // a replacement that lost a race leaves its entry
+		commands = append(commands, setting.Vacancies.Key(m.ID.String()).Remove())
+	}
+	if err := du.member.Do(ctx, by, commands...); err != nil {
 		return r, err
 	}
 	du.topo.Refresh(ctx)
 	r.State, r.Done = duty.String(), true
 	du.env.Log.Info("node changed by an admin", "node", m.ID, "name", m.Name, "state", r.State, "forced", req.Force)
+	return r, nil
+}
+
+// addCost adds to r the work of doing without a node.
+func (du *Duties) addCost(ctx context.Context, id place.NodeID, duty catalog.Duty, r *DutyResult) (err error) {
+	if r.Rewrite, err = du.assessor.rewriteWithout(ctx, id); err != nil || duty != catalog.DutyDraining {
+		return err
+	}
+	lack, err := du.assessor.LackOfRoom(ctx, id, place.DiskID{})
+	r.Stops = append(r.Stops, lack...)
+	return err
+}
+
+// vacantPlace finds the place of a removed node by its name or ID.
+func (du *Duties) vacantPlace(name string) (place.Node, bool) {
+	for _, n := range du.topo.Places() {
+		if du.topo.Removed(n.ID) && (n.Name == name || n.ID.String() == name) {
+			return n, true
+		}
+	}
+	return place.Node{}, false
+}
+
+// giveUp ends the wait for a node's replacement.
+func (du *Duties) giveUp(ctx context.Context, by catalog.Principal, n place.Node, dryRun bool) (r DutyResult, err error) {
+	r = DutyResult{Node: n.Name, Site: n.Site, State: catalog.DutyRemoved.String()}
+	r.Preflight, err = du.assessor.Preflight(ctx, du.topo.Placed(), du.member.Voters(), place.NodeID{}, func(s place.Slot) bool { return s.Node == n.ID })
+	if r.Lost = 0; err != nil {
+		return r, err
+	}
+	if r.Rewrite, err = du.assessor.rewriteWithout(ctx, n.ID); err != nil || dryRun {
+		return r, err
+	}
+	if err := du.member.Do(ctx, by, setting.Vacancies.Key(n.ID.String()).Remove()); err != nil {
+		return r, err
+	}
+	du.topo.Refresh(ctx)
+	r.Done = true
+	du.env.Log.Info("place of a removed node given up by an admin", "node", n.ID, "name", n.Name)
 	return r, nil
 }
 

@@ -28,6 +28,9 @@ func (as *Assessor) Preflight(ctx context.Context, then []place.Node, voters map
 	now := as.topo.Placed()
 	f.Now, f.After = as.RingSurvival(now, as.member.Voters()), as.RingSurvival(then, voters)
 	before, after := weakest{nodes: now, lost: place.Lost(now)}, weakest{nodes: then, lost: place.Lost(then), leaving: leaving}
+	if !leaving.IsZero() {
+		after.nodes = as.reserve(ctx, then).Limit(then, 0)
+	}
 	lostCopies, lostDisks := map[string]bool{}, place.Lost(now)
 	weigh := func(g place.Geometry, p place.Placement) (concerned int, isLost bool) {
 		left := 0

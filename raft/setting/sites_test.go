@@ -16,3 +16,7 @@ func TestStoredBytesOfTheMajorityAndTheFloor(t *testing.T) {
 	stores(t, CommitFloor, floor, "commit/floor", `{"version":1,"level":"node",`+
 		`"until":"2026-03-01T12:00:00Z","ring":"01000000-0000-0000-0000-000000000000","ring_epoch":2}`)
 }
+
+func TestStoredBytesOfAVacancy(t *testing.T) {
+	stores(t, Vacancies.Key("id"), Vacancy{Version: 1, Joined: 2}, "site/vacancy/id", `{"version":1,"joined":2}`)
+}

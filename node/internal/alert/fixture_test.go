@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +64,7 @@ type world struct {
 	*testing.T
 	cat      *catalog.Catalog
 	machines []*machine
+	degraded atomic.Bool
 
 	mu sync.Mutex // also guards the machines
 
@@ -142,7 +144,7 @@ func (w *world) start(prefix string) {
 		}
 		s := New(Config{
 			Self: m.Node, Catalog: w.cat, TryCatchUp: func(context.Context) {}, Store: m,
-			Nodes: m.nodes, Check: m.check, Call: m.call, Dial: m.dial,
+			Nodes: m.nodes, Check: m.check, Call: m.call, Dial: m.dial, Degraded: w.degraded.Load,
 			Jobs: cluster.NewJobs(m.Name, time.Now, log), Rand: rand.Reader, Now: time.Now, Log: log,
 			Zone: func() *time.Location { return time.UTC },
 		})

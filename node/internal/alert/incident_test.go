@@ -319,3 +319,22 @@ func TestLastWordIsTrue(t *testing.T) {
 		})
 	}
 }
+
+func TestNothingIsResolvedBeforeTheRebuild(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.degraded.Store(true)
+		w.fail("b1", Fault{Key: "disk /b@b1", Found: "a disk has failed", Critical: true})
+		w.expect(promised, "Critical: a disk")
+		w.kill("c")
+		w.expect(promised, "Critical: site c")
+		w.fail("")
+		w.start("c")
+		w.expect(long, "Warning: redundancy is reduced")
+		w.kill("a1") // the watcher
+		w.expect(promised, "Critical: node a1")
+		w.start("a1")
+		w.expect(time.Hour, "Warning: redundancy is reduced")
+		w.degraded.Store(false)
+		w.expect(promised, "Resolved: redundancy is reduced after an outage (and 1 more)")
+	})
+}

@@ -24,6 +24,8 @@ type Config struct {
 	TryCatchUp func(context.Context)
 	// Nodes returns the members that the ring trusts, including this one.
 	Nodes func() []place.Node
+	// Degraded reports whether lost redundancy has yet to be restored. It may be nil.
+	Degraded func() bool
 	// Check returns the faults of each node that answers. It has no entry for the other nodes.
 	Check func(context.Context) map[place.NodeID][]Fault
 	// Call passes a request to Service.Answer at another node.
@@ -101,7 +103,9 @@ func (s *Service) look(ctx context.Context) view {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	nodes := s.cfg.Nodes() // first, so that a node which joins meanwhile does not count as down
-	return newView(s.origin(), nodes, s.cfg.Check(ctx))
+	v := newView(s.origin(), nodes, s.cfg.Check(ctx))
+	v.degraded = s.cfg.Degraded != nil && s.cfg.Degraded()
+	return v
 }
 
 // notify sends a receiver its next message, if one is due. It returns false if that failed.

@@ -50,7 +50,8 @@ type view struct {
 	origin
 	up, down []place.Node
 	// faults has each key once, and critical faults first.
-	faults []Fault
+	faults   []Fault
+	degraded bool // see Config.Degraded
 }
 
 func newView(o origin, nodes []place.Node, reports map[place.NodeID][]Fault) view {
@@ -108,7 +109,7 @@ func (v view) isPausedIsland() bool {
 // shows reports whether an incident is present in this view.
 func (v view) shows(key string, in incident) bool {
 	if key == outageKey {
-		return slices.ContainsFunc(in.Parts, v.isDown)
+		return slices.ContainsFunc(in.Parts, v.isDown) || v.degraded && slices.Contains(in.Parts, rebuildPart)
 	}
 	return slices.ContainsFunc(v.faults, func(f Fault) bool { return f.Key == key })
 }
@@ -135,6 +136,11 @@ func (v view) outage(lost []string) []Fault {
 			"Run osteon status on a running node for details. " +
 			"A node that returns catches up by itself.",
 	}}
+	if len(subjects) == 0 {
+		faults[0].Critical, faults[0].Found = false, "redundancy is reduced after an outage"
+		faults[0].Remedy = "The lost nodes are back or removed. Stop no other node. " +
+			"Run osteon repair status to see which work is left."
+	}
 	for _, f := range v.faults {
 		if f.FollowsOutage && len(faults) < faultsMax {
 			faults = append(faults, f)

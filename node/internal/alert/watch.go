@@ -3,11 +3,21 @@ package alert
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
 // outageKey is the key of the one incident that covers all unreachable nodes.
 const outageKey = "outage"
+
+// rebuildPart keeps that incident open until the redundancy is back. No node can have this name.
+const rebuildPart = "(rebuild)"
+
+// costsRedundancy reports whether a fault's incident must outlast the fault until repair is done.
+func costsRedundancy(key string) bool {
+	check, _, _ := strings.Cut(key, " ")
+	return slices.Contains([]string{"disk", "redundancy", "repair", "replacement"}, check)
+}
 
 // A watch turns the watcher's views into incidents. A new watcher starts counting from zero.
 type watch struct {
@@ -29,6 +39,8 @@ type watch struct {
 	outageRounds int
 	// pauseRounds counts the rounds for which any site has been paused.
 	pauseRounds int
+	// degraded is that of the last view.
+	degraded bool
 }
 
 type partID struct{ key, part string }
@@ -48,6 +60,7 @@ func newWatch() *watch {
 // observe opens, changes and ends the ledger's incidents.
 func (w *watch) observe(l *ledger, v view) {
 	w.round++
+	w.degraded = v.degraded
 	maps.DeleteFunc(w.sightings, func(_ partID, s sighting) bool {
 		return w.round-s.lastRound > forgetRounds
 	})
@@ -63,7 +76,7 @@ func (w *watch) observe(l *ledger, v view) {
 		// A fault is not over just because the nodes that reported it have gone silent.
 		witnesses := in.Faults[0].Nodes
 		unknown := slices.ContainsFunc(witnesses, v.isDown) && !slices.ContainsFunc(witnesses, v.isUp)
-		if !v.shows(key, in) && !unknown {
+		if !v.shows(key, in) && !unknown && !(v.degraded && costsRedundancy(key)) {
 			w.update(l, key, v.now, nil, nil)
 		}
 	}
@@ -86,6 +99,9 @@ func (w *watch) observeOutage(l *ledger, v view) {
 		if !n.Paused || slices.Contains(l.Incidents[outageKey].Parts, n.Name) {
 			lost = append(lost, n.Name)
 		}
+	}
+	if v.degraded && slices.Contains(l.Incidents[outageKey].Parts, rebuildPart) {
+		lost = append(lost, rebuildPart)
 	}
 	if w.pauseRounds++; !slices.ContainsFunc(slices.Concat(v.up, v.down), isPaused) {
 		w.pauseRounds = 0
@@ -139,6 +155,8 @@ func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faul
 			in.Began = began
 		}
 		in.Parts = union(in.Parts, seen)
+	case shrank && len(seen) == 0 && key == outageKey && w.degraded:
+		in.Parts = []string{rebuildPart}
 	case shrank:
 		in.Parts = seen
 	default:

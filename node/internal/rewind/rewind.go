@@ -78,7 +78,7 @@ func (w *rewind) archive(ctx context.Context) error {
 func (w *rewind) settings(ctx context.Context) (err error) {
 	for _, prefix := range []string{
 		setting.CA.Name(), setting.CAKey.Name(), setting.FormerCAs.Name(), "ring/trust/", setting.Escrow.Name(),
-		setting.KeyExports.Name(), setting.Unlinked.Name(), setting.Memberships.Prefix(),
+		setting.KeyExports.Name(), setting.Unlinked.Name(), setting.Memberships.Prefix(), setting.Vacancies.Prefix(),
 	} {
 		err = cmp.Or(err, w.Settings(ctx, prefix, func(_ string, _, last []byte) []byte {
 			if prefix == setting.Escrow.Name() {

@@ -69,7 +69,7 @@ func New(cfg Config) *Store {
 func (s *Store) Copies() int {
 	staying := 0
 	for _, n := range s.cfg.Nodes() {
-		if n.Data && !n.Draining {
+		if n.Data && !n.Draining && !n.Vacant {
 			staying++
 		}
 	}

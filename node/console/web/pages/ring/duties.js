@@ -51,6 +51,10 @@ const changes = {
     explain: (held) =>
       `The node leaves the ring for good. It holds ${held}; the ring rebuilds that on the other nodes.`,
   },
+  replace: {
+    verb: "Remove", done: "is removed. Join its replacement next",
+    explain: (held) => `The node leaves the ring for good. It holds ${held}; its replacement rebuilds that.`,
+  },
 };
 
 /**
@@ -75,7 +79,7 @@ async function confirmDuty(node, act) {
  * @returns {Promise<void>}
  */
 async function replace(node, ring) {
-  if (!(await confirmDuty(node, "remove"))) return;
+  if (!(await confirmDuty(node, "replace"))) return;
   ring.reload();
   const { name, site, role } = node;
   await addNode(ring.nodes,

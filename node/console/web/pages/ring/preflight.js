@@ -3,14 +3,17 @@
 import { confirmChange } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { choice, input } from "../../lib/form.js";
-import { count, sentence } from "../../lib/format.js";
+import { bytes, count, sentence } from "../../lib/format.js";
 import { badge, banner, table } from "../../lib/ui.js";
 
 /** @import {Schemas} from "../../lib/api.js" */
 /** @import {Content} from "../../lib/dom.js" */
 
 /** @typedef {Schemas["safety.Survival"]} Survival */
-/** @typedef {Pick<Schemas["safety.DutyResult"], "now" | "after" | "stops" | "lost_studies" | "bytes">} Preflight */
+/**
+ * @typedef {Pick<Schemas["safety.DutyResult"],
+ *   "now" | "after" | "stops" | "lost_studies" | "bytes" | "rewrite" | "callers">} Preflight
+ */
 
 /** The losses that a service can survive, from the weakest to the strongest. */
 const margins = new Map([
@@ -73,7 +76,13 @@ export function preflightView(preflight, afterTitle = "Afterwards") {
     const margin = preflight.after[service];
     return weakens(preflight, service) ? badge(margin === "lost" ? "bad" : "warn", label(margin)) : label(margin);
   };
+  const { rewrite } = preflight;
+  const callers = Object.keys(preflight.callers ?? {});
   return [verdict(preflight),
+    rewrite && banner("warn", `The smaller ring rewrites about ${count(rewrite.packs, "pack")}`,
+      `It writes ${bytes(rewrite.bytes)}, frees ${bytes(rewrite.frees)}, and has room for ${bytes(rewrite.room)}. `
+      + "An off-ring copy gets these packs again. To avoid this, join the new node first."),
+    callers.length > 0 && banner("warn", "Point these devices at another node", callers.join(", ")),
     h("div", { class: "ring-preflight" }, table("Which loss each service survives", services, [
     { title: "Service", cell: ([, name]) => name },
     { title: "Survives now", cell: ([service]) => label(preflight.now[service]) },
