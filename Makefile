@@ -322,7 +322,7 @@ speed: time-limits # measure instances a second, CPU and memory of rings on this
 
 # With the tag long, these tests also judge wall-clock time.
 TIMED := DCMTKWithNagle BadInput Corpus SitesJoinUnderLoad F37NodesLeaveUnderLoad SIGTERMDrains CommandsOnOneNode \
-	StalledDiskRefusesInTime CloseInTheMiddle F20Stalled GossipNoticesDeath F49HTTPVersions AutoTakesQUIC RestartOnSamePort \
+	StalledDiskRefusesInTime CloseInTheMiddle F20Stalled FirstDiskOutlasts GossipNoticesDeath F49HTTPVersions AutoTakesQUIC RestartOnSamePort \
 	FailFastAndContact F31PathGetsNarrower WANDelays Behaviour17Nagle SilentDestinationIsGivenUpInTime
 
 .PHONY: time-limits

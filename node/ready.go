@@ -47,7 +47,8 @@ func (n *Node) storing() error {
 func lacksPartner(nodes []place.Node, self place.NodeID) bool {
 	data := safety.DataNodes(nodes)
 	others := slices.DeleteFunc(slices.Clone(data), func(m place.Node) bool { return m.ID == self })
-	return len(others) > 0 && len(others) < len(data) && !slices.ContainsFunc(others, func(m place.Node) bool { return m.Live })
+	stores := slices.ContainsFunc(nodes, func(m place.Node) bool { return m.ID == self && (m.Data || m.Draining) })
+	return len(others) > 0 && stores && !slices.ContainsFunc(others, func(m place.Node) bool { return m.Live })
 }
 
 const (

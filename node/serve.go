@@ -112,6 +112,8 @@ func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 	if !errors.Is(err, ring.ErrDisk) {
 		return errors.Join(err, windDown())
 	}
+	late := time.NewTimer(timeout)
+	defer context.AfterFunc(ctx, func() { late.Reset(deadDiskPatience) })()
 	closed := make(chan error, 1)
 	go func() { closed <- windDown() }() // ends when the disk answers again; else the process ends over it
 	select {
@@ -120,7 +122,7 @@ func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 			cerr = member.ErrReopen
 		}
 		return errors.Join(err, cerr)
-	case <-time.After(timeout):
+	case <-late.C:
 		return fmt.Errorf("%w; the node could not shut down cleanly, because the disk does not answer", err)
 	}
 }

@@ -107,7 +107,7 @@ func (g *Globals) changeNode(ctx context.Context, act string, f dutyFlags, force
 			fmt.Fprintf(w, "next      follow the progress with osteon job list, and point the node's senders elsewhere\n"+
 				"          when osteon node list shows the node as drained, run osteon node remove %s\n", r.Node)
 		case r.Done && act == "revoke":
-			fmt.Fprintf(w, "next      run osteon node remove %s to make this final, or osteon node uncordon %s to undo it\n", r.Node, r.Node)
+			fmt.Fprintf(w, "next      run osteon node replace %s to make this final, or osteon node uncordon %s to undo it\n", r.Node, r.Node)
 			fmt.Fprintln(w, "stolen?   run osteon key rotate --reason WHY now; until then a thief with its root.key can pose as another node")
 		}
 	})
@@ -144,6 +144,9 @@ func printRewrite(w io.Writer, r *safety.Rewrite) {
 		"          dense packs can grow, and an off-ring copy gets these packs again\n"+
 		"          to avoid this, join the new node first, or use osteon node replace in a finalized ring\n",
 		r.Packs, term.Bytes(r.Bytes), term.Bytes(r.Frees), term.Bytes(r.Room))
+	if r.Needs > r.Room {
+		fmt.Fprintf(w, "          this does not fit: packs stay weak until you add %s\n", term.Bytes(r.Needs-r.Room))
+	}
 }
 
 // printDuty prints what a change does, or did; after heads what is survived then.
@@ -161,7 +164,7 @@ func printDuty(w io.Writer, r safety.DutyResult, after string) {
 		printRewrite(w, r.Rewrite)
 	}
 	if r.KeepsPlace {
-		fmt.Fprintf(w, "place     kept for the next node that joins site %s; osteon node remove %s gives it up\n", r.Site, r.Node)
+		fmt.Fprintf(w, "place     kept for the next node that joins site %s; osteon node remove %s --force gives it up\n", r.Site, r.Node)
 	}
 	for _, title := range slices.Sorted(maps.Keys(r.Callers)) {
 		fmt.Fprintf(w, "caller    %q last called this node at %s; point it at another node\n", title, r.Callers[title].Local().Format(time.DateTime))

@@ -70,7 +70,7 @@ func repairLine(s repair.Status) string {
 	add(s.Stuck, "%d of them have no node to go to: add one", s.Stuck)
 	add(s.NoRoom, "%d shards wait for %s more disk space, because the free space is kept for new images", s.NoRoom, term.Bytes(s.NoRoomBytes))
 	add(s.Resting, "%d shards are at nodes that may come back", s.Resting)
-	add(s.Vacant, "%d nodes have yet to be replaced", s.Vacant)
+	add(s.Vacant, "nodes that wait for a replacement: %d", s.Vacant)
 	add(s.Level, "%d shards (%s) have yet to move to new, returned or emptier nodes", s.Level, term.Bytes(s.LevelBytes))
 	add(s.Weak, "%d packs (%s) survive less than they should until they are resealed: osteon job list", s.Weak, term.Bytes(s.WeakBytes))
 	if s.Outdated {

@@ -63,7 +63,7 @@ func printStatus(w io.Writer, s health.Status) {
 			fmt.Fprintf(w, "          %s is not compressed; see osteon job compress --help\n", term.Bytes(u.UncompressedBytes))
 		}
 	}
-	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 {
+	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 || r.Degraded && !r.Outdated {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
 	}
 	if h := s.Hot; h.Instances > 0 {

@@ -43,7 +43,8 @@ type Status struct {
 	Outdated bool `json:"outdated,omitempty"`
 	// Vacant counts the places of removed or revoked nodes that wait for a replacement.
 	Vacant int `json:"vacant,omitempty"`
-	// Degraded is set until the packs are known to have their redundancy back.
+	// Degraded is set until the packs are known to have their redundancy back. Unreadable packs do
+	// not count, because they may be lost for good.
 	Degraded bool `json:"degraded,omitempty"`
 	// Stalled is set if shards wait, and their number has not changed for half an hour.
 	Stalled bool `json:"stalled,omitempty"`
@@ -176,7 +177,7 @@ func (r *Repairer) Status() Status {
 		}
 	}
 	s.Degraded = s.Outdated || spreads ||
-		s.Vacant+s.Awaited+s.Stuck+s.NoRoom+s.Urgent+s.Unreadable+s.Weak > 0 || s.Stalled
+		s.Vacant+s.Awaited+s.NoRoom+s.Urgent+s.Weak > 0 || s.Stuck > 0 && s.Unreadable == 0
 	s.Paused = r.cfg.Policy.Paused != nil && r.cfg.Policy.Paused()
 	s.Made, s.MadeBytes, s.Failed = r.made.Load(), r.madeBytes.Load(), r.failed.Load()
 	if busy := time.Duration(r.busy.Load()); busy > 0 {

@@ -40,5 +40,5 @@ func (s *Sealer) isFailure(err error) bool {
 		return false
 	}
 	return !is(status.ErrUnavailable, erasure.ErrUnavailable, erasure.ErrTooFewShards, place.ErrCannotMeet, place.ErrNoNodes) ||
-		!slices.ContainsFunc(s.cfg.Ring.Nodes(), func(n place.Node) bool { return n.Data && !n.Live })
+		!slices.ContainsFunc(s.cfg.Ring.Nodes(), func(n place.Node) bool { return n.Data && !n.Live && !n.Vacant })
 }

@@ -26,12 +26,12 @@ func (rep *Reporter) siteConcerns(ctx context.Context) (list []Finding) {
 		warn("capacity", a)
 	}
 	for _, n := range rep.topo.Places() {
-		if rep.topo.Removed(n.ID) {
+		if n.Vacant {
 			list = append(list, Finding{
 				Check: "replacement", Key: "replacement " + n.Name, Health: HealthWarn, Works: worksRedundant,
 				Found: fmt.Sprintf("site %s waits for the replacement of node %s", n.Site, n.Name),
-				Remedy: fmt.Sprintf("Join a new machine at that site. If none will come, "+
-					"osteon node remove %s --dry-run shows the cost of doing without it.", n.ID),
+				Remedy: fmt.Sprintf("Join a new machine at that site. If it has joined already, or none will come, "+
+					"run osteon node remove %s, first with --dry-run.", n.ID),
 			})
 		}
 	}

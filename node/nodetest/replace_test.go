@@ -1,9 +1,11 @@
 package nodetest
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -117,7 +119,10 @@ func TestGivingUpAPlaceShowsItsCost(t *testing.T) {
 		if cost == nil || cost.Packs != 3 || drain.Rewrite == nil || drain.Rewrite.Bytes != cost.Bytes || !isReported() {
 			t.Fatalf("got %+v and for a drain %+v, want 3 packs and a warning", cost, drain.Rewrite)
 		}
-		sure(s.change("b1", "c1", "remove", safety.DutyRequest{}))
+		if _, err := s.change("b1", "c1", "remove", safety.DutyRequest{}); !errors.Is(err, config.ErrNotFound) {
+			t.Errorf("without force: got %v, want ErrNotFound", err)
+		}
+		sure(s.change("b1", "c1", "remove", safety.DutyRequest{Force: true}))
 		s.ring.Await("the packs are rewritten", func() bool {
 			return !slices.Contains(slices.Collect(maps.Values(s.encodes())), place.Geometry{K: 2, M: 1})
 		})
@@ -146,6 +151,14 @@ func TestDrainedNodeServesUntilItIsRemoved(t *testing.T) {
 		for range 8 {
 			store()
 		}
+		failWrites(s.node("a1"), "/osteon/shards/", func() error { return syscall.ENOSPC })
+		store()
+		if _, err := s.change("a1", "c1", "remove", safety.DutyRequest{}); err == nil {
+			t.Fatal("c1 was removed although it could not seal its last image")
+		}
+		s.node("a1").Disk.Watch(nil)
+		s.ring.AwaitReady()
+		store()
 		if r, err := s.change("a1", "c1", "remove", safety.DutyRequest{}); err != nil || !r.Done || r.Copies > 0 {
 			t.Fatalf("remove: %+v, %v", r, err)
 		}
@@ -158,8 +171,8 @@ func TestEmptyingCountsTheReserve(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := filledRing(t, 1, place.SurviveSite)
-		// Each of the others has room for over half of c1's shards, but not outside its reserve.
-		for percent, wantStops := range map[int64]int{55: 1, 30: 0} {
+		// Each of the others has room for a whole copy, but at 42 % not outside its reserve.
+		for percent, wantStops := range map[int64]int{42: 1, 30: 0} {
 			s.node("a1").shrink(percent)
 			s.node("b1").shrink(percent)
 			time.Sleep(20 * time.Second)
@@ -179,7 +192,7 @@ func TestCopiesOfARetiredDiskNeedRoomAtTheirNode(t *testing.T) {
 		for s.disk("a1", "/b").Holds.Shards == 0 {
 			s.scan("a1", 100_000)
 		}
-		s.node("a1").Disk.SetFree(225_000, 1_000_000) // 105,000 bytes for shards on the first disk
+		s.node("a1").Disk.SetFree(8<<20, 100<<20) // the first disk has room only for its journal
 		time.Sleep(20 * time.Second)
 		_, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/b"})
 		if err == nil || !strings.Contains(err.Error(), "room for") {

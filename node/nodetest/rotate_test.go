@@ -139,6 +139,7 @@ func TestRotationLocksOutAStolenNode(t *testing.T) {
 		}
 
 		// New images are merged with old ones, whose keys the thief has.
+		s.set("ring/survive", "site") // which the ring meets while the stolen node's place is vacant
 		after := s.sealPieces(3, 4)
 		s.ring.Await("the packs are merged", func() bool {
 			n, err := a.Archive().Sealer().Reseal(ctx, after.study)

@@ -15,6 +15,7 @@ import (
 	"osteon/node/member"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/setting"
 )
 
 const (
@@ -87,10 +88,22 @@ func (du *Duties) drain(ctx context.Context) error {
 		return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
 	}
 	studies, err := du.emptyJournal(ctx)
-	if du.refills += min(studies, 1); err != nil && (du.refills < drainRefills || !errors.As(err, new(drainWait))) {
+	du.refills += min(studies, 1)
+	if err != nil && !(errors.As(err, new(drainWait)) && du.isOnlyBusy(ctx)) {
 		return err
 	}
 	return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
+}
+
+// isOnlyBusy reports whether new images keep the journal in use, and no weak or damaged pack does.
+// It is false during an upgrade, because an earlier release takes a drained node to be empty.
+func (du *Duties) isOnlyBusy(ctx context.Context) bool {
+	as, nodes := du.assessor, du.topo.Placed()
+	if du.refills < drainRefills || !du.cat.Reached(setting.EditionVacancies) || as.damaged != nil && len(as.damaged()) > 0 {
+		return false
+	}
+	f, err := as.Preflight(ctx, nodes, du.member.Voters(), place.NodeID{}, nil)
+	return err == nil && f.Now.Data.Meets(commitFloor(nodes))
 }
 
 // emptyJournal seals this node's studies. It returns a drainWait while the ring needs the journal.
@@ -125,7 +138,7 @@ func (du *Duties) askToLeave(ctx context.Context, n catalog.Node, closes bool, r
 		return nil
 	case err != nil && du.topo.Live(n.ID):
 		return fmt.Errorf("node %s has not handed over its last images: %v.\n"+
-			"Point its senders at another node, and try again. To proceed anyway, add --force", n.Name, err)
+			"Check osteon repair status, and try again. To proceed anyway, add --force", n.Name, err)
 	}
 	return du.member.CatchUp(ctx)
 }

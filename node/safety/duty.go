@@ -118,7 +118,7 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 	}
 	m, err := du.topo.Find(name)
 	if vacant, ok := du.vacantPlace(name); ok && err != nil && act == "remove" {
-		return du.giveUp(ctx, by, vacant, req.DryRun)
+		return du.giveUp(ctx, by, vacant, req)
 	}
 	if err != nil {
 		return r, err
@@ -205,8 +205,13 @@ func (du *Duties) addCost(ctx context.Context, id place.NodeID, duty catalog.Dut
 	if r.Rewrite, err = du.assessor.rewriteWithout(ctx, id); err != nil || duty != catalog.DutyDraining {
 		return err
 	}
-	lack, err := du.assessor.LackOfRoom(ctx, id, place.DiskID{})
-	r.Stops = append(r.Stops, lack...)
+	var stops []string
+	if r.Rewrite == nil {
+		stops, err = du.assessor.LackOfRoom(ctx, id, place.DiskID{})
+	} else if r.Rewrite.Needs > r.Rewrite.Room {
+		stops = []string{lack("ring", r.Rewrite.Needs, r.Rewrite.Room)}
+	}
+	r.Stops = append(r.Stops, stops...)
 	return err
 }
 
@@ -221,14 +226,18 @@ func (du *Duties) vacantPlace(name string) (place.Node, bool) {
 }
 
 // giveUp ends the wait for a node's replacement.
-func (du *Duties) giveUp(ctx context.Context, by catalog.Principal, n place.Node, dryRun bool) (r DutyResult, err error) {
+func (du *Duties) giveUp(ctx context.Context, by catalog.Principal, n place.Node, req DutyRequest) (r DutyResult, err error) {
 	r = DutyResult{Node: n.Name, Site: n.Site, State: catalog.DutyRemoved.String()}
 	r.Preflight, err = du.assessor.Preflight(ctx, du.topo.Placed(), du.member.Voters(), place.NodeID{}, func(s place.Slot) bool { return s.Node == n.ID })
 	if r.Lost = 0; err != nil {
 		return r, err
 	}
-	if r.Rewrite, err = du.assessor.rewriteWithout(ctx, n.ID); err != nil || dryRun {
+	if r.Rewrite, err = du.assessor.rewriteWithout(ctx, n.ID); err != nil || req.DryRun {
 		return r, err
+	}
+	if r.Rewrite != nil && !req.Force {
+		return r, fmt.Errorf("%w: node %s was removed, and its place waits for a replacement; "+
+			"to give up the place and reseal %s, add --force", config.ErrNotFound, n.Name, plural(int(r.Rewrite.Packs), "pack", "packs"))
 	}
 	if err := du.member.Do(ctx, by, setting.Vacancies.Key(n.ID.String()).Remove()); err != nil {
 		return r, err

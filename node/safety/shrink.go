@@ -20,6 +20,8 @@ type Rewrite struct {
 	// Bytes is the size of the new shards, and Frees that of the old ones at the remaining nodes.
 	Bytes int64 `json:"bytes"`
 	Frees int64 `json:"frees"`
+	// Needs is the growth at those nodes, including the shards that only move.
+	Needs int64 `json:"needs"`
 	// Room is the free space that the remaining nodes have outside their reserve.
 	Room int64 `json:"room"`
 }
@@ -61,11 +63,14 @@ func (as *Assessor) rewriteWithout(ctx context.Context, id place.NodeID) (*Rewri
 			r.Packs += g.Packs
 			r.Bytes += int64(float64(g.ShardBytes*int64(p.Geometry.K)) * plan.Geometry.Overhead())
 			r.Frees += g.ShardBytes * int64(p.Geometry.N()-len(away))
+		} else {
+			r.Needs += g.ShardBytes * int64(len(away))
 		}
 	}
 	if r.Packs == 0 {
 		return nil, nil
 	}
+	r.Needs = max(0, r.Needs+r.Bytes-r.Frees)
 	return &r, nil
 }
 
@@ -130,12 +135,16 @@ func (as *Assessor) LackOfRoom(ctx context.Context, node place.NodeID, disk plac
 	for _, bytes := range rooms {
 		room += bytes
 	}
-	const lack = "%d MB of shards must move, but the %s other disks have room for %d MB besides the space kept for new images"
 	switch {
 	case pinned > rooms[node]:
-		return []string{fmt.Sprintf(lack, pinned/1e6+1, "node's", rooms[node]/1e6)}, nil
+		return []string{lack("node", pinned, rooms[node])}, nil
 	case own > 0 && all > room:
-		return []string{fmt.Sprintf(lack, all/1e6+1, "ring's", room/1e6)}, nil
+		return []string{lack("ring", all, room)}, nil
 	}
 	return nil, nil
+}
+
+func lack(owner string, needs, room int64) string {
+	return fmt.Sprintf("the shards need %d MB, but the %s's other disks have room for %d MB "+
+		"besides the space kept for new images", needs/1e6+1, owner, room/1e6)
 }

@@ -323,11 +323,14 @@ func TestLastWordIsTrue(t *testing.T) {
 func TestNothingIsResolvedBeforeTheRebuild(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.degraded.Store(true)
-		w.fail("b1", Fault{Key: "disk /b@b1", Found: "a disk has failed", Critical: true})
-		w.expect(promised, "Critical: a disk")
+		for range 2 {
+			w.fail("b1", Fault{Key: "disk /b@b1", Found: "a disk has failed", Critical: true})
+			w.expect(promised, "Critical: a disk")
+			w.fail("")
+			w.expect(2 * time.Hour)
+		}
 		w.kill("c")
 		w.expect(promised, "Critical: site c")
-		w.fail("")
 		w.start("c")
 		w.expect(long, "Warning: redundancy is reduced")
 		w.kill("a1") // the watcher

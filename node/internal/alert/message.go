@@ -58,6 +58,7 @@ func nextMessage(l *ledger, r record, v view) *message {
 		case slices.Contains(in.Notified, r.ID):
 		case key == faultKey(r.Name): // a receiver that gets the message has no such fault
 		case in.isOpen() && !in.flaps() && !v.shows(key, in): // about to end, which is the news then
+		case key != outageKey && slices.Contains(in.Parts, rebuildPart): // its end is the news
 		case !in.isOpen() && in.Changed.Before(r.Added):
 		default:
 			news[key] = in

@@ -10,13 +10,13 @@ import (
 // outageKey is the key of the one incident that covers all unreachable nodes.
 const outageKey = "outage"
 
-// rebuildPart keeps that incident open until the redundancy is back. No node can have this name.
+// rebuildPart keeps an incident open until the redundancy is back. No node can have this name.
 const rebuildPart = "(rebuild)"
 
 // costsRedundancy reports whether a fault's incident must outlast the fault until repair is done.
 func costsRedundancy(key string) bool {
 	check, _, _ := strings.Cut(key, " ")
-	return slices.Contains([]string{"disk", "redundancy", "repair", "replacement"}, check)
+	return slices.Contains([]string{outageKey, "disk", "redundancy", "repair", "replacement"}, check)
 }
 
 // A watch turns the watcher's views into incidents. A new watcher starts counting from zero.
@@ -76,8 +76,8 @@ func (w *watch) observe(l *ledger, v view) {
 		// A fault is not over just because the nodes that reported it have gone silent.
 		witnesses := in.Faults[0].Nodes
 		unknown := slices.ContainsFunc(witnesses, v.isDown) && !slices.ContainsFunc(witnesses, v.isUp)
-		if !v.shows(key, in) && !unknown && !(v.degraded && costsRedundancy(key)) {
-			w.update(l, key, v.now, nil, nil)
+		if !v.shows(key, in) && !unknown {
+			w.update(l, key, v.now, nil, in.Faults)
 		}
 	}
 	for _, f := range v.faults {
@@ -99,9 +99,6 @@ func (w *watch) observeOutage(l *ledger, v view) {
 		if !n.Paused || slices.Contains(l.Incidents[outageKey].Parts, n.Name) {
 			lost = append(lost, n.Name)
 		}
-	}
-	if v.degraded && slices.Contains(l.Incidents[outageKey].Parts, rebuildPart) {
-		lost = append(lost, rebuildPart)
 	}
 	if w.pauseRounds++; !slices.ContainsFunc(slices.Concat(v.up, v.down), isPaused) {
 		w.pauseRounds = 0
@@ -148,14 +145,18 @@ func (w *watch) excuses(f Fault, outage incident, v view) bool {
 // update takes the parts of one incident that are seen now, and the faults that describe them.
 func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faults []Fault) {
 	in := l.Incidents[key]
+	rebuilds := len(seen) == 0 && w.degraded && costsRedundancy(key)
+	if slices.Contains(in.Parts, rebuildPart) && (rebuilds || len(seen) > 0) {
+		delete(w.absent, partID{key, rebuildPart}) // it stays until a new fault takes its place
+	}
 	began, grew := w.countNew(key, in, seen, now)
 	switch shrank := w.countGone(key, in, seen); {
 	case grew: // also takes the parts that were seen a round later, such as the rest of a site
 		if !in.isOpen() {
 			in.Began = began
 		}
-		in.Parts = union(in.Parts, seen)
-	case shrank && len(seen) == 0 && key == outageKey && w.degraded:
+		in.Parts = slices.DeleteFunc(union(in.Parts, seen), func(part string) bool { return part == rebuildPart })
+	case shrank && rebuilds:
 		in.Parts = []string{rebuildPart}
 	case shrank:
 		in.Parts = seen

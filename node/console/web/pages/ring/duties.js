@@ -43,7 +43,7 @@ const changes = {
   revoke: {
     verb: "Lock out", done: "is locked out",
     explain: () =>
-      "The other nodes refuse every connection from this node. Remove it next, so that its data is rebuilt. "
+      "The other nodes refuse every connection from this node. Replace it next, so that its data is rebuilt. "
       + "After a theft, also run osteon key rotate at once.",
   },
   remove: {
