@@ -31,7 +31,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more life fuzz-short race video dense corpus-pages samba journey lab guide helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more life fuzz-short race video dense corpus-pages samba minio journey lab guide helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -205,6 +205,11 @@ corpus-pages: deps build # open every object of CORPUS in the study page, in hea
 .PHONY: samba
 samba: # sign in at Samba as a domain controller, in a network namespace (as root)
 	$(GO) test -tags full,long -count=1 -v -timeout 20m -run '^TestSamba$$' ./node/idp
+
+.PHONY: minio
+minio: # repair and restore from a locked bucket in MinIO, in a network namespace (as root)
+	.ci/deps minio
+	$(GO) test -tags full,long -count=1 -v -timeout 30m -run '^TestMinIO' ./cmd/osteon
 
 .PHONY: journey
 journey: deps build # go from the package to three sites and an alert, on four private machines (as root)

@@ -216,7 +216,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.store = store
 	a.source = retrieve.NewSource(retrieve.SourceConfig{
 		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
-		HashReads: cfg.HashReads,
+		HashReads: cfg.HashReads, Copy: lateCopier{a},
 	})
 	a.workflowService = workflow.New(workflow.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Backlog: a.backlog, Tasks: a.tasks,

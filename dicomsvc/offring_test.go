@@ -34,6 +34,8 @@ type copied struct {
 	*cluster
 	ahead atomic.Int64 // all clocks
 	wrong atomic.Int64 // and the node's own, besides
+
+	running atomic.Bool // background work
 }
 
 func (c *copied) now() time.Time {
@@ -55,7 +57,7 @@ func newCopied(t *testing.T, policy offsite.Policy) *copied {
 	c.cluster = newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		cfg.Copy, cfg.Now, cfg.Local = policy, c.now, notes
 		cfg.RingTime = func(context.Context) (time.Time, error) { return time.Now().Add(time.Duration(c.ahead.Load())), nil }
-		cfg.Settled = func() bool { return false } // the test says when to copy
+		cfg.Settled = c.running.Load // the test says when to copy
 	})
 	self := c.nodes[0].place
 	c.do(catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte("3")}, catalog.PutNode{Node: catalog.Node{ID: self.ID, Name: self.Name, Site: self.Site}})

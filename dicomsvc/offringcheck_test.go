@@ -37,6 +37,9 @@ type lockedCopy struct {
 	until    map[string]time.Time // by version ID
 	refusal  string               // the error code of every answer
 	requests map[string]int
+	// class is the storage class of every object. Shards in it are read only if thawed is set.
+	class  string
+	thawed bool
 }
 
 func (c *lockedCopy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -58,6 +61,13 @@ func (c *lockedCopy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.until[id] = sent.RetainUntilDate
 	case lock:
 		_ = xml.NewEncoder(w).Encode(retention{Mode: "COMPLIANCE", RetainUntilDate: c.until[id]})
+	case c.class != "" && r.URL.Query().Has("versions"):
+		listing := httptest.NewRecorder()
+		c.service.ServeHTTP(listing, r)
+		fmt.Fprint(w, strings.ReplaceAll(listing.Body.String(), "STANDARD", c.class))
+	case c.class != "" && !c.thawed && r.Method == "GET" && strings.HasSuffix(r.URL.Path, ".shard"):
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, "<Error><Code>InvalidObjectState</Code></Error>")
 	case r.Method == "DELETE" && id != "" && c.now().Before(c.until[id]):
 		w.WriteHeader(http.StatusForbidden)
 	default:
@@ -173,11 +183,13 @@ func TestCopyLocksTheGoodVersion(t *testing.T) {
 	if s := c.round(time.Minute); s.Foreign != 3 || s.ForeignExample == "" || s.Rewritten != 1 || s.Why != "" {
 		t.Errorf("%+v; want alarms for two shards and the marker, and the keys written again", s)
 	}
-	c.round(2 * time.Hour)
+	c.round(lockedKeep / 4)
+	c.wantRequests("PUT lock=true", 0)
+	c.round(lockedKeep / 4)
 	c.wantRenewed(true, shards...)
 	c.wantRenewed(false, junk)
 	c.wantRequests("PUT lock=true", len(shards))
-	c.wantRequests("GET lock=true", 0)
+	c.wantRequests("GET lock=true", len(shards))
 	c.wantRequests("GET lock=false", 0)
 	if _, err := c.backend.DeleteObjectVersion("copies", junk.Name, gofakes3.VersionID(junk.ID)); err != nil {
 		t.Fatal(err)
@@ -226,7 +238,7 @@ func TestCopyAdoptsUnrecordedVersions(t *testing.T) {
 	forget()
 	c.hide(shards[0].Name)
 	junk := c.overwrite(shards[1].Name, shards[1].Size)
-	if s := c.round(2 * time.Hour); s.Copied != 3 || s.Foreign != 2 {
+	if s := c.round(lockedKeep / 2); s.Copied != 3 || s.Foreign != 2 {
 		t.Errorf("%+v; want nothing copied again, and two alarms", s)
 	}
 	c.wantRenewed(true, shards...)
@@ -255,7 +267,7 @@ func TestDeadCopyIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.destroy("ring")
-	if s := c.round(2 * time.Hour); !s.Dead || !strings.Contains(s.Why, "--anew") {
+	if s := c.round(lockedKeep / 2); !s.Dead || !strings.Contains(s.Why, "--anew") {
 		t.Errorf("without the marker: %+v", s)
 	}
 	c.wantRenewed(true, shards[0], keys[0])

@@ -101,16 +101,10 @@ func TestRestoreFromLockedCopy(t *testing.T) {
 	c.wipe(m)
 	readAll := func() error { return errors.Join(c.readPacked("1.2.1"), c.readPacked("1.2.2"), c.readPacked("1.2.3")) }
 	copier := c.restoredCopier()
-	if c.check(copier.CopyBack(ctx)); !errors.Is(c.readPacked("1.2.1"), erasure.ErrUnavailable) {
-		t.Error("the copy was used outside a restore")
-	}
-
 	c.beginRestore()
 	c.seal("1.2.4")
 	before := c.listing(c.to, "")
-	if c.check(readAll()); m.archive.Scrubber().Damaged() != 1 {
-		t.Error("shards that are not back yet count as damaged")
-	}
+	c.check(readAll())
 	c.round(0) // its check reads the overwritten shard
 	c.round(0)
 	c.check(readAll())
@@ -136,9 +130,9 @@ func TestRestoreFromLockedCopy(t *testing.T) {
 	}
 }
 
-func TestCopyBackNewestFirst(t *testing.T) {
+func TestMissingShardsReturnNewestFirst(t *testing.T) {
 	t.Parallel()
-	const studies, atOnce = 11, 8
+	const studies, atOnce = 11, 4
 	fs := &watchedShare{FS: vfs.NewMem()}
 	to := openShare(t, fs)
 	c := newCopied(t, offsite.Policy{To: to})
@@ -175,13 +169,13 @@ func TestCopyBackNewestFirst(t *testing.T) {
 		}
 	})
 	copier := c.restoredCopier()
-	err := copier.CopyBack(ctx)
-	if s, _ := copier.Status(); !errors.Is(err, shard.ErrNotFound) || s.Back.Left != 1 || s.Back.Failed != 1 {
-		t.Errorf("%+v, %v; want one pack failed", s.Back, err)
-	}
-	c.check(fs.Rename("aside", oldest), copier.CopyBack(ctx))
-	if s, _ := copier.Status(); s.Back.Left+s.Back.Failed != 0 || opened.Load() != studies || len(m.shardFiles()) != studies {
-		t.Errorf("%+v, %d reads; want each shard read once", s.Back, opened.Load())
+	c.running.Store(true)
+	back := func() offsite.BackStatus { s, _ := copier.Status(); return s.Back }
+	eventually(t, "one shard has failed", func() bool { return back().Left == 1 && back().Failed == 1 })
+	c.check(fs.Rename("aside", oldest))
+	eventually(t, "every shard is back", func() bool { return back().Left == 0 })
+	if c.running.Store(false); opened.Load() != studies || len(m.shardFiles()) != studies {
+		t.Errorf("%d reads; want each shard read once", opened.Load())
 	}
 
 	// The old shards do not count as a backlog, but they are verified.
@@ -200,7 +194,7 @@ func TestCopyBackNewestFirst(t *testing.T) {
 	}
 }
 
-func TestCopyBackToOtherPlaces(t *testing.T) {
+func TestRepairFromTheCopy(t *testing.T) {
 	t.Parallel()
 	var running atomic.Bool
 	to := openShare(t, vfs.NewMem())
@@ -225,53 +219,88 @@ func TestCopyBackToOtherPlaces(t *testing.T) {
 		t.Fatalf("geometry %v", p.Geometry)
 	}
 	fresh.removed.Store(false)
-	c.beginRestore()
-	want := func(when string, m *member, files, stranded int) {
-		t.Helper()
-		c.check(c.readPacked("1.2.1"), m.archive.Offsite().CopyBack(ctx))
-		if s, _ := m.archive.Offsite().Status(); len(m.shardFiles()) != files || s.Back.Stranded != stranded {
-			t.Fatalf("%s: %d shards, %+v; want %d, and %d stranded", when, len(m.shardFiles()), s.Back, files, stranded)
-		}
-	}
-	gone := p.Placement[0]
-	gone.Disk = place.DiskID{9}
-	c.do(catalog.Relocate{Pack: p.ID, Encode: p.Encode, Generation: p.Generation, Moves: []catalog.ShardMove{{To: gone}}})
-	c.wipe(old...)
-	for _, i := range []int{2, 0, 1} {
-		holder := slices.IndexFunc(old, func(m *member) bool { return m.place.ID == p.Placement[i].Node })
-		want("with empty disks", old[holder], 1, 0)
-	}
-	if now := c.packOf("1.2.1").Placement; !slices.Equal(now, p.Placement) {
-		t.Errorf("placement %v; want the shard of the missing disk on its node's first disk", now)
-	}
 	for _, m := range old {
 		f, err := os.OpenFile(m.shardFiles()[0], os.O_WRONLY, 0)
 		c.check(err)
 		_, err = f.WriteAt([]byte("encrypted"), 1<<20)
 		c.check(err, f.Close())
 	}
-	for _, m := range old {
-		want("with damage inside", m, 1, 0)
-	}
-	c.do(setting.Restoring.Remove())
 	c.check(c.readPacked("1.2.1"))
-	c.beginRestore()
+	for _, i := range []int{2, 0, 1} {
+		holder := old[slices.IndexFunc(old, func(m *member) bool { return m.place.ID == p.Placement[i].Node })]
+		if good, err := holder.archive.Scrubber().Verify(ctx, p, i, nil); good || err != nil {
+			t.Fatalf("shard %d, with the same block damaged in all: good %t, %v", i, good, err)
+		}
+	}
+
+	c.do(setting.LastRestore.Put(setting.Restoration{Version: 1, Began: c.now()}))
+	c.wipe(old[0])
+	if got := old[1].archive.Source().Present(ctx, p); place.Held(got, old[0].place.ID) != 0 || place.Held(got, place.NodeID{}) != 1 {
+		t.Errorf("Storage Commitment would count on %v; want all but the missing shard", got)
+	}
+
 	for _, m := range old {
 		m.shut()
 	}
-	want("while the nodes may come back", fresh, 0, 1)
 	old[0].removed.Store(true)
-	old[1].start()
-	old[2].start()
-	want("while the ring can read the pack", fresh, 0, 0)
-
-	old[1].shut()
-	old[2].shut()
-	old[1].diskLost.Store(true)
 	running.Store(true)
-	eventually(t, "the job gives two shards a new place", func() bool { return place.Held(c.packOf("1.2.1").Placement, fresh.place.ID) == 2 })
-	c.do(setting.Restoring.Remove())
-	c.check(c.readPacked("1.2.1"))
+	eventually(t, "repair has looked", func() bool { return fresh.archive.Repairer().Status().Unreadable == 1 })
+	if s := fresh.archive.Repairer().Status(); s.Here > 0 {
+		t.Errorf("while enough nodes may come back: %+v", s)
+	}
+	old[1].removed.Store(true)
+	old[2].removed.Store(true)
+	eventually(t, "two shards get a new place", func() bool { return place.Held(c.packOf("1.2.1").Placement, fresh.place.ID) >= 2 })
+	c.check(to.Remove(ctx, c.listing(to, "shards/")[0].Name), c.readPacked("1.2.1"))
+}
+
+func TestALockedCopyDoesNotServeAnErasedStudy(t *testing.T) {
+	t.Parallel()
+	c, _ := newLockedCopy(t, 1)
+	p := c.packOf("1.2.1")
+	source := c.nodes[0].archive.Offsite().Fallback()(p.ID, shard.Name{Encode: p.Encode})
+	c.check(source.ReadShard(t.Context(), make([]byte, 1), 0))
+	c.approved(catalog.Request{ID: [16]byte{4}, Kind: catalog.EraseStudies, Studies: []string{"1.2.1"}, Why: "test"})
+	c.do(catalog.ReportNode{Node: c.nodes[0].place.ID, At: c.now()})
+	if source.ReadShard(t.Context(), make([]byte, 1), 0) == nil {
+		t.Error("the shard was read after the erasure")
+	}
+}
+
+func TestARehearsalRenewsNoLock(t *testing.T) {
+	t.Parallel()
+	c, shards := newLockedCopy(t, 1)
+	c.do(setting.Restoring.Put(setting.Restoration{Version: 1, Rehearsal: true}))
+	c.round(lockedKeep)
+	c.wantRenewed(false, append(shards, c.listing(c.to, "")...)...)
+}
+
+func TestColdStorageIsNamed(t *testing.T) {
+	t.Parallel()
+	c, _ := newLockedCopy(t, 1)
+	store := func(class string, thawed bool) {
+		c.serving.Lock()
+		defer c.serving.Unlock()
+		c.class, c.thawed = class, thawed
+	}
+	for class, want := range map[string]int{"GLACIER_IR": 0, "GLACIER": 1, "DEEP_ARCHIVE": 1} {
+		store(class, true)
+		has, err := c.nodes[0].archive.Offsite().HasPack(t.Context(), c.packOf("1.2.1"))
+		if s := c.round(time.Minute); s.Cold != want || want > 0 && s.ColdClass != class || !has {
+			t.Errorf("in %s: %+v; has the pack: %t, %v", class, s, has, err)
+		}
+	}
+	store("DEEP_ARCHIVE", false)
+	c.wipe(c.nodes[0])
+	_, sought := c.nodes[0].archive.Offsite().HasPack(t.Context(), c.packOf("1.2.1"))
+	_, rebuilt := c.nodes[0].archive.Scrubber().Verify(t.Context(), c.packOf("1.2.1"), 0, nil)
+	for _, err := range []error{sought, rebuilt, c.readPacked("1.2.1")} {
+		jobs := c.nodes[0].archive.Ring().Jobs()
+		jobs.Report(t.Context(), "read", fmt.Errorf("%600s: %w", "a long way", err))
+		if !errors.Is(err, bucket.ErrCold) || !strings.Contains(fmt.Sprint(jobs.Statuses()), "(DEEP_ARCHIVE): restore the objects") {
+			t.Errorf("got %v; want the class and the remedy, also when shortened", err)
+		}
+	}
 }
 
 func TestPacksInTheCopy(t *testing.T) {
@@ -279,12 +308,14 @@ func TestPacksInTheCopy(t *testing.T) {
 	c, _ := newLockedCopy(t, 2)
 	ctx, a := t.Context(), c.nodes[0].archive
 	c.seal("1.2.3")
+	whole, err := a.Offsite().WholePacks(ctx)
+	c.check(err)
 	for study, want := range map[string]bool{"1.2.1": true, "1.2.3": false} {
 		has, err1 := a.Offsite().HasPack(ctx, c.packOf(study))
 		ref, err2 := a.Source().PackRef(c.packOf(study))
 		pack, err3 := a.Offsite().OpenPack(ctx, ref)
 		c.check(err1, err2, err3)
-		if _, err := pack.Manifest(ctx); has != want || (err == nil) != want {
+		if _, err := pack.Manifest(ctx); has != want || whole[ref.Pack] != want || (err == nil) != want {
 			t.Errorf("study %s: in the copy %t, read %v; want %t", study, has, err, want)
 		}
 		c.check(pack.Close())

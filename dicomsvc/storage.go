@@ -2,6 +2,7 @@ package dicomsvc
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"osteon/dicomsvc/offsite"
@@ -45,7 +46,7 @@ func (a *Archive) repairConfig() repair.Config {
 func (a *Archive) scrubberConfig() repair.ScrubberConfig {
 	return repair.ScrubberConfig{
 		Policy: a.cfg.Scrub, Ring: a.ring, Catalog: a.catalog, Meter: &a.meter, Local: a.cfg.Local,
-		Now: a.cfg.Now, Log: a.cfg.Log,
+		HasCopy: a.cfg.Copy.To != nil, Now: a.cfg.Now, Log: a.cfg.Log,
 	}
 }
 
@@ -54,6 +55,14 @@ func (a *Archive) offsiteConfig() offsite.Config {
 		Policy: a.cfg.Copy, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Store: a.store,
 		Meter: &a.meter, Local: a.cfg.Local, Now: a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
 		PackRef: a.source.PackRef, Verify: a.scrubber.Verify, Pin: a.sealer.Pin, OfferDamaged: a.scrubber.OfferDamaged,
+		Back:    func() offsite.BackStatus { return offsite.BackStatus(a.scrubber.Shortfall()) },
 		Rebuilt: func() int64 { return a.repairer.Status().MadeBytes },
 	}
+}
+
+// lateCopier gives the Source a Copier, which is made after it.
+type lateCopier struct{ archive *Archive }
+
+func (l lateCopier) Answers(ctx context.Context) bool {
+	return l.archive.cfg.Copy.To != nil && l.archive.copier.Answers(ctx)
 }

@@ -20,11 +20,11 @@ import (
 const fallbackHedge = time.Hour
 
 // A Fallback returns the source of a data shard in a copy outside the ring. It must not block. The
-// source is never closed.
+// source is never closed. If it has a method Bulk() ShardSource, Rebuild reads through the result.
 type Fallback func(pack place.PackID, name shard.Name) ShardSource
 
 // SetFallback makes OpenSealed and OpenShared use the Fallback that current returns, unless that is
-// nil or PackRef.Away is set. While there is one, missing shards are not reported as damage.
+// nil or PackRef.Away is set. See also RebuildSpec.UseFallback.
 func (s *Store) SetFallback(current func() Fallback) { s.currentFallback.Store(&current) }
 
 func (s *Store) fallback() Fallback {
@@ -45,21 +45,19 @@ func (s *Store) OpenFallback(ctx context.Context, ref PackRef, from Fallback) (*
 	return s.openSealed(ctx, ref, from, link.ClassBulk, nil)
 }
 
-// Refill is Rebuild that reads from a fallback if the ring's shards are too few or give another
-// root. It ignores spec.Pace.
+// Refill is Rebuild with UseFallback and the given fallback. It ignores spec.Pace.
 func (s *Store) Refill(ctx context.Context, spec RebuildSpec, from Fallback) error {
-	write := func(ctx context.Context, spec RebuildSpec, d *disk, h shard.Header, _ []*heldShard) error {
-		return s.mend(ctx, spec.Pack, from, d, h, spec.Root, func(int64) error { return nil })
+	spec.Pace, spec.fallback = nil, from
+	return s.Rebuild(ctx, spec)
+}
+
+// inBulk returns the sources for reading whole shards.
+func (f Fallback) inBulk(pack place.PackID, name shard.Name) ShardSource {
+	source := f(pack, name)
+	if s, ok := source.(interface{ Bulk() ShardSource }); ok {
+		return s.Bulk()
 	}
-	err := s.rebuild(ctx, spec, write)
-	if errors.Is(err, shard.ErrRoot) {
-		spec.Pack.Away = everyNode
-		err = s.rebuild(ctx, spec, write)
-	}
-	if err != nil {
-		return fmt.Errorf("copy back shard %d of pack %s: %w", spec.Index, spec.Pack.Pack, err)
-	}
-	return nil
+	return source
 }
 
 // withFallback moves the nodes that seem down out of ring, so that no read waits for them first. It
@@ -88,11 +86,12 @@ type eitherSource struct {
 }
 
 func (e *eitherSource) ReadShard(ctx context.Context, dst []byte, off int64) (failed error) {
-	order := e.sources
+	order := [2]int{0, 1}
 	if e.ringFailed.Load() {
 		slices.Reverse(order[:])
 	}
-	for _, source := range order {
+	for _, i := range order {
+		source := e.sources[i]
 		if source == nil {
 			continue
 		}
@@ -100,11 +99,20 @@ func (e *eitherSource) ReadShard(ctx context.Context, dst []byte, off int64) (fa
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
+		if i == 1 {
+			err = &copyError{err}
+		}
 		failed = errors.Join(failed, err)
 		e.ringFailed.Store(true)
 	}
 	return failed
 }
+
+// A copyError leaves the text of its cause to fetch.run, which gives it once for all shards.
+type copyError struct{ cause error }
+
+func (*copyError) Error() string   { return "the off-ring copy failed too" }
+func (e *copyError) Unwrap() error { return e.cause }
 
 // newFallbackReader returns a reader of the same pack that only serves fetches.
 func (r *PackReader) newFallbackReader(sources []Source) *PackReader {
@@ -125,5 +133,9 @@ func (f *fetch) run(ctx context.Context) error {
 		r.fellBack.Store(true)
 	}
 	f.r, f.pieces = r.fallback, slices.DeleteFunc(f.pieces, func(p *piece) bool { return p.done })
-	return f.gather(ctx)
+	err := f.gather(ctx)
+	if last, ok := errors.AsType[*copyError](err); ok { // a shortened message keeps its end
+		return fmt.Errorf("%w\n%w", err, last.cause)
+	}
+	return err
 }

@@ -166,7 +166,7 @@ func IsMissing(err error) bool { return errors.Is(err, shard.ErrNotFound) }
 
 // noteDamage tells the owner of the store about a shard here that a reader came upon.
 func (s *Store) noteDamage(at shardAddress, err error) {
-	if IsDamage(err) && (!IsMissing(err) || s.fallback() == nil) {
+	if IsDamage(err) {
 		s.cfg.Damaged(at.pack, at.index)
 	}
 }

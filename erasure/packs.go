@@ -44,9 +44,7 @@ func (s *Store) OpenSealed(ctx context.Context, ref PackRef) (*SealedPack, error
 		fallback = s.fallback()
 	}
 	return s.openSealed(ctx, ref, fallback, link.ClassBulk, func(index int, err error) {
-		if fallback == nil || !IsMissing(err) {
-			s.cfg.BadShard(ref.Pack, index, err)
-		}
+		s.cfg.BadShard(ref.Pack, index, err)
 	})
 }
 

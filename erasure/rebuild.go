@@ -31,6 +31,10 @@ type RebuildSpec struct {
 	Leave int64
 	// Pace is called before each n bytes of the shard are fetched and holds the work back; nil: nothing does.
 	Pace func(ctx context.Context, n int) error
+	// UseFallback reads from the store's fallback if the ring's shards are too few or give another root.
+	UseFallback bool
+
+	fallback Fallback
 }
 
 // ErrBeingMade: another call is at work on the same shard.
@@ -43,13 +47,21 @@ var ErrBeingMade = errors.New("the shard is being written already")
 // It holds a few MiB however long the shard is. The catalog hears nothing of it: the caller records the move, or removes the shard again.
 // Errors: journal.ErrFull if the shard is not here yet and would take the room of new images, ErrTooFewShards, shard.ErrRoot when what the others decode to is not what was sealed, ErrBeingMade, those of the disk.
 func (s *Store) Rebuild(ctx context.Context, spec RebuildSpec) error {
-	if err := s.rebuild(ctx, spec, s.write); err != nil {
+	if spec.UseFallback && spec.fallback == nil {
+		spec.fallback = s.fallback()
+	}
+	err := s.rebuild(ctx, spec)
+	if spec.fallback != nil && errors.Is(err, shard.ErrRoot) {
+		spec.Pack.Away = everyNode
+		err = s.rebuild(ctx, spec)
+	}
+	if err != nil {
 		return fmt.Errorf("rebuild shard %d of pack %s: %w", spec.Index, spec.Pack.Pack, err)
 	}
 	return nil
 }
 
-func (s *Store) rebuild(ctx context.Context, spec RebuildSpec, write func(context.Context, RebuildSpec, *disk, shard.Header, []*heldShard) error) error {
+func (s *Store) rebuild(ctx context.Context, spec RebuildSpec) error {
 	h := shard.Header{
 		Ring: s.cfg.Ring, Pack: spec.Pack.Pack, Encode: spec.Pack.Encode, Geometry: spec.Pack.Geometry, Index: spec.Index,
 		CellBytes: spec.Pack.CellBytes, BlockBytes: spec.Pack.BlockBytes, StreamBytes: spec.Pack.StreamBytes,
@@ -91,10 +103,10 @@ func (s *Store) rebuild(ctx context.Context, spec RebuildSpec, write func(contex
 	if err := d.room(s.cfg.Now()); err != nil {
 		return err
 	}
-	err = write(ctx, spec, d, h, own)
+	err = s.write(ctx, spec, d, h, own)
 	if errors.Is(err, shard.ErrRoot) { // the catalog does not say of which version of the format the shard was
 		h.Version1 = true
-		if old := write(ctx, spec, d, h, own); !errors.Is(old, shard.ErrRoot) {
+		if old := s.write(ctx, spec, d, h, own); !errors.Is(old, shard.ErrRoot) {
 			err = old
 		}
 	}
@@ -108,13 +120,16 @@ func (s *Store) write(ctx context.Context, spec RebuildSpec, d *disk, h shard.He
 		return err
 	}
 	defer release()
+	r := s.newRebuilding(spec, h.Shape())
+	defer r.close()
+	if spec.fallback != nil {
+		return s.mend(ctx, spec.Pack, spec.fallback.inBulk, d, h, spec.Root, func(n int64) error { return r.paced(ctx, int(n)) })
+	}
 	w, err := d.replace(h, spec.Root)
 	if err != nil {
 		return err
 	}
 	defer w.Abort() // nothing after Commit
-	r := s.newRebuilding(spec, h.Shape())
-	defer r.close()
 	for _, o := range own {
 		r.whole = slices.Insert(r.whole, 0, siteSource{o, s.cfg.Site})
 	}

@@ -30,7 +30,10 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, client *admin.Client) erro
 	err = g.print(r, func(w io.Writer) {
 		fmt.Fprintf(w, "copy        %s\n", r.To)
 		if !r.Back.Looked.IsZero() {
-			fmt.Fprintf(w, "this node   has %d packs left to check or copy back, of which %d have failed\n", r.Back.Left, r.Back.Failed)
+			fmt.Fprintf(w, "this node   has %d shards left to rebuild, of which %d have failed\n", r.Back.Left, r.Back.Failed)
+		}
+		if r.Restoring {
+			fmt.Fprintln(w, "this node   uploads nothing until the restore ends")
 		} else if r.Looked.IsZero() && r.Shards > 0 {
 			fmt.Fprintf(w, "this node   is still counting: it has seen %d of its shards, and at least %s wait\n", r.Shards, term.Bytes(r.WaitingBytes))
 		} else if r.Looked.IsZero() {

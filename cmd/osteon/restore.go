@@ -29,6 +29,8 @@ type restoreBeginCmd struct {
 	Backup  string `arg:"" optional:"" help:"File from osteon backup or osteon key export, or a node's keys.age. With --in-place: a folder backup to use instead of the node's own and the off-ring copy's." type:"path"`
 	InPlace bool   `help:"Bring the same ring back from its continuous backup, with the shards that are on the disks. Run it on one node."`
 	At      string `kind:"id" help:"With --in-place: return to the decisions of a period ago (2h), a day's start (2026-03-31) or a time (RFC 3339). Newer images are kept, and erased ones stay erased." placeholder:"WHEN"`
+
+	Rehearsal bool `help:"With --in-place: practise on machines that cannot reach the real ring. They only read the off-ring copy, and the restore cannot be finished."`
 	initCmd
 	unlockFlags
 }
@@ -48,6 +50,8 @@ func (c restoreBeginCmd) Run(ctx context.Context, g *Globals) error {
 	switch {
 	case c.InPlace:
 		return c.inPlace(ctx, g)
+	case c.Rehearsal:
+		return fmt.Errorf("%w: --rehearsal needs --in-place", term.ErrUsage)
 	case c.At != "":
 		return fmt.Errorf("%w: --at needs --in-place", term.ErrUsage)
 	case c.Backup == "":

@@ -17,10 +17,12 @@ import (
 	"osteon/node/member"
 )
 
-const heldByRestore = "Nothing is deleted, repaired, resealed or forwarded, and Storage Commitment waits, until you run osteon restore finish."
+const heldByRestore = "Nothing is deleted, moved, resealed or forwarded, and Storage Commitment waits, until you run osteon restore finish."
+
+const heldByRehearsal = "This is a rehearsal, which only reads the off-ring copy. To end it, stop its nodes."
 
 func (c restoreBeginCmd) request() (r node.RestoreRequest, err error) {
-	r = node.RestoreRequest{NodeName: parse.Trim(c.Name), From: c.Backup}
+	r = node.RestoreRequest{NodeName: parse.Trim(c.Name), From: c.Backup, Rehearsal: c.Rehearsal}
 	switch {
 	case c.Identity == "":
 		return r, fmt.Errorf("%w: --in-place needs --identity with the recovery key", term.ErrUsage)
@@ -65,7 +67,11 @@ func (c restoreBeginCmd) inPlace(ctx context.Context, g *Globals) error {
 			fmt.Fprintln(w, "Note:", note)
 		}
 		serve, at := g.next(c.listenFlags)
-		fmt.Fprintf(w, "%s\nNext: %s\n", heldByRestore, serve)
+		held := heldByRestore
+		if c.Rehearsal {
+			held = heldByRehearsal
+		}
+		fmt.Fprintf(w, "%s\nNext: %s\n", held, serve)
 		if len(r.Others) > 0 {
 			fmt.Fprintf(w, "Then bring back %s. For each, run osteon token create%s here, and osteon join TOKEN --adopt there.\n", strings.Join(r.Others, ", "), at)
 		}
@@ -86,7 +92,7 @@ func (restoreStatusCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 }
 
 type restoreFinishCmd struct {
-	Force bool `help:"End the restore although osteon restore status lists problems. It still waits for a failed survey, and for packs that only the off-ring copy has."`
+	Force bool `help:"End the restore although osteon restore status lists problems. It still waits for a failed survey, and for packs in the off-ring copy that the catalog cannot take in yet."`
 }
 
 func (c restoreFinishCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
@@ -114,6 +120,9 @@ func printRestoreReport(w io.Writer, r node.RestoreReport) {
 		return
 	}
 	fmt.Fprintf(w, "packs     %d, counted at %s\n", r.Packs, r.Counted.Local().Format(time.DateTime))
+	if r.OnlyInCopy > 0 {
+		fmt.Fprintf(w, "in copy   %d packs are only in the off-ring copy; repair brings them back, also after the restore has ended\n", r.OnlyInCopy)
+	}
 	for _, uid := range r.Lost {
 		fmt.Fprintln(w, "missing  ", uid)
 	}
@@ -123,6 +132,8 @@ func printRestoreReport(w io.Writer, r node.RestoreReport) {
 	switch {
 	case !r.Restoring:
 		fmt.Fprintln(w, "The restore has ended. If an attacker was on a node, now run: osteon key rotate --reason WHY")
+	case r.Rehearsal:
+		fmt.Fprintln(w, heldByRehearsal)
 	case len(r.Problems) == 0:
 		fmt.Fprintln(w, "Every study in the catalog has its shards or journal copies.", heldByRestore)
 	}

@@ -175,7 +175,7 @@ func (s *assessor) pack(ctx context.Context, id place.PackID) (*assessedPack, er
 	}
 	out := &assessedPack{}
 	s.packs[id] = out
-	survives := place.Survives(p.Geometry, s.lost.Strike(p.Placement), func(n place.NodeID) bool { return s.live[n] })
+	survives := place.Survives(p.Geometry, s.lost.Strike(s.service.cfg.Source.Present(ctx, p)), func(n place.NodeID) bool { return s.live[n] })
 	if !survives.Meets(s.floor) && !plant.Is(plant.CommittedBelowFloor) {
 		out.weak = true
 		out.why = fmt.Sprintf("sealed, but would not survive %s now", s.floor.Phrase())

@@ -22,13 +22,13 @@ import (
 )
 
 // A copyChecker compares the off-ring copy with the catalog and renews locks. It runs beside the
-// copying, on every node. A node renews the locks of its own shards. It renews those of another
-// node's shards once half their time has passed, so a node that is down or cannot reach the bucket
-// loses none.
+// copying, on every node. A lock is renewed once half its time has passed. Some passes also cover
+// the shards of other nodes, so a node that is down or cannot reach the bucket loses none.
 type copyChecker struct {
 	copies    *Copier
 	checkAt   time.Time               // when the next check is due
 	renewAt   time.Time               // when the next check also renews locks
+	renewals  int                     // the passes that have looked at locks
 	checkErr  error                   // the failure of the last check
 	renewErr  error                   // the failure of the last renewal
 	wasShards map[bucket.Version]bool // the verdicts on versions that the last check had to read
@@ -60,12 +60,12 @@ func (k *copyChecker) checkDue(ctx context.Context) error {
 	if marker, err := setting.CopyPlace.Key(c.placeID()).Get(c.cfg.Catalog); err == nil && k.checkAt.IsZero() {
 		k.checkAt, k.renewAt = c.loadDue(dueCheck, marker), c.loadDue(dueRenew, marker)
 	}
-	renew := c.policy.Lock && !now.Before(k.renewAt)
+	renew := c.policy.Lock && !now.Before(k.renewAt) && !setting.Rehearsing(c.cfg.Catalog)
 	if now.Before(k.checkAt) && !renew {
 		return errors.Join(k.checkErr, k.renewErr)
 	}
 	pass := &copyPass{
-		copies: c, began: now, renew: renew, seed: maphash.MakeSeed(), probes: map[place.NodeID]*lockProbe{},
+		copies: c, began: now, renew: renew, seed: maphash.MakeSeed(), trusted: k.trusted(),
 		wasShards: k.wasShards, isShards: map[bucket.Version]bool{},
 	}
 	if k.checkErr = pass.run(ctx); k.checkErr != nil || pass.marker == "" {
@@ -78,13 +78,14 @@ func (k *copyChecker) checkDue(ctx context.Context) error {
 			k.renewErr = fmt.Errorf("%d locks were not renewed: %w", pass.unrenewed, pass.lockErr)
 			every = min(every, copyAgain)
 		}
-		k.renewAt = now.Add(every)
+		k.renewAt, k.renewals = now.Add(every), k.renewals+1
 	}
 	c.note(func(s *Status) {
 		s.Checked, s.Foreign, s.ForeignExample, s.VersionsDenied = now, pass.foreign, pass.example, pass.partial
+		s.Cold, s.ColdClass = pass.cold, pass.coldClass
 	})
 	failed, next := errors.Join(k.checkErr, k.renewErr), k.checkAt
-	if failed != nil || pass.foreign > 0 || pass.partial { // a restart must not hide a finding
+	if failed != nil || pass.foreign > 0 || pass.partial || pass.cold > 0 { // a restart must not hide a finding
 		next = time.Time{}
 	}
 	return errors.Join(failed, c.saveDue(dueCheck, pass.marker, pass.listed, next),
@@ -99,12 +100,14 @@ type copyPass struct {
 	marker    string // the text that the marker must have; empty before the copy is begun
 	id        uint64 // of the copy, in this node's records
 	listed    int
-	partial   bool                        // the listing lacks older versions
-	present   []uint64                    // hashes of this node's shards that are in the copy
-	seed      maphash.Seed                // of these hashes; a collision hides a loss for one check only
-	hasOwn    bool                        // the listing names a shard of this node
-	probes    map[place.NodeID]*lockProbe // by the node that holds the shards
-	wasShards map[bucket.Version]bool     // the verdicts of the previous check
+	partial   bool         // the listing lacks older versions
+	present   []uint64     // hashes of this node's shards that are in the copy
+	seed      maphash.Seed // of these hashes; a collision hides a loss for one check only
+	hasOwn    bool         // the listing names a shard of this node
+	trusted   map[place.NodeID]bool
+	cold      int
+	coldClass string
+	wasShards map[bucket.Version]bool // the verdicts of the previous check
 
 	mu        sync.Mutex
 	isShards  map[bucket.Version]bool // the verdicts of this check
@@ -113,12 +116,6 @@ type copyPass struct {
 	unrenewed int
 	lockErr   error
 	readErr   error
-}
-
-// lockProbe is the result of looking at the lock of another node's shard.
-type lockProbe struct {
-	lapsing bool
-	left    int // shards for which the result still stands
 }
 
 // run needs no marker in the copy: it touches only shards that the catalog names.
@@ -171,6 +168,9 @@ func (p *copyPass) checkShards(ctx context.Context) error {
 		if pack == nil {
 			continue
 		}
+		if class := all[len(all)-1].Cold; class != "" {
+			p.cold, p.coldClass = p.cold+1, class
+		}
 		holder, good := pack.Placement[i].Node, -1
 		if holder == c.self {
 			known, ok, err := recordedVersion(c.cfg.Local, p.id, pack, i)
@@ -182,7 +182,7 @@ func (p *copyPass) checkShards(ctx context.Context) error {
 				p.present = append(p.present, maphash.Comparable(p.seed, shardOf{pack.ID, i}))
 			}
 		}
-		renew := p.renew && (holder == c.self || p.lapsing(ctx, holder, all))
+		renew := p.renew && !p.trusted[holder]
 		if renew || len(all) > 1 {
 			workers.Go(func() error {
 				p.checkShard(ctx, all, good, pack, i, renew)
@@ -211,24 +211,13 @@ func (c *Copier) packOfCopied(ctx context.Context, object string) (*catalog.Pack
 	return p, name.Index, nil
 }
 
-// lapsing reports whether the holder of a shard has stopped renewing its locks. If in doubt, it has.
-func (p *copyPass) lapsing(ctx context.Context, holder place.NodeID, all []bucket.Version) bool {
-	c := p.copies
-	probe := p.probes[holder]
-	if probe != nil && probe.left > 0 {
-		probe.left--
-		return probe.lapsing
+// trusted returns the other nodes whose locks the next pass leaves to them.
+func (k *copyChecker) trusted() map[place.NodeID]bool {
+	nodes := map[place.NodeID]bool{}
+	for _, n := range k.copies.cfg.Ring.Nodes() {
+		nodes[n.ID] = n.Live && n.ID != k.copies.self && k.renewals%copyStandInEvery != 0
 	}
-	if all = bucket.WithContent(all); len(all) == 0 {
-		return false
-	}
-	oldest, half := all[len(all)-1], c.policy.Keep/2
-	until, err := c.policy.To.VersionLocked(ctx, oldest)
-	lapsing := err != nil || until.Sub(p.began) < half
-	if lapsing || p.began.Sub(oldest.Modified) >= half { // the lock of a recent upload proves nothing
-		p.probes[holder] = &lockProbe{lapsing, copyProbeEvery - 1}
-	}
-	return lapsing
+	return nodes
 }
 
 // checkShard raises the alarm if the good version is hidden, and renews its lock. good is the index
@@ -305,7 +294,7 @@ func (p *copyPass) alarm(what string) {
 func (p *copyPass) retain(ctx context.Context, versions ...bucket.Version) {
 	c := p.copies
 	for _, v := range versions {
-		if err := c.policy.To.RetainVersion(ctx, v, c.lockedUntil(c.cfg.Now())); err != nil && !errors.Is(err, bucket.ErrNotFound) {
+		if err := c.policy.To.RenewVersion(ctx, v, c.lockFrom(c.cfg.Now()), c.policy.Keep); err != nil && !errors.Is(err, bucket.ErrNotFound) {
 			p.locked(func() { p.unrenewed, p.lockErr = p.unrenewed+1, err })
 		}
 	}

@@ -85,10 +85,25 @@ type Status struct {
 	// vanished or changed. It wrote the last at RewrittenAt.
 	Rewritten   int64     `json:"rewritten"`
 	RewrittenAt time.Time `json:"rewritten_at,omitzero"`
-	// Restoring means that the ring is being restored. The node then writes nothing to the copy, and
-	// Back has its progress.
-	Restoring bool       `json:"restoring,omitempty"`
-	Back      BackStatus `json:"back,omitzero"`
+	// Cold counts the shards in a storage class that serves no reads, such as ColdClass.
+	Cold      int    `json:"cold,omitempty"`
+	ColdClass string `json:"cold_class,omitempty"`
+	// Restoring means that the ring is being restored. The node then writes nothing to the copy.
+	Restoring bool `json:"restoring,omitempty"`
+	// Back is set during a restore, and while the node lacks shards.
+	Back BackStatus `json:"back,omitzero"`
+}
+
+// BackStatus is a node's progress with the shards that it lacks.
+type BackStatus struct {
+	// Looked is when the node last counted. It is zero until the first count.
+	Looked time.Time `json:"looked,omitzero"`
+	// Left counts the shards that this node has yet to rebuild, from the ring or from the copy.
+	// Failed counts those of them whose last attempt failed.
+	Left   int `json:"left"`
+	Failed int `json:"failed"`
+	// Stranded counts the packs that have too few of their places on live nodes during a restore.
+	Stranded int `json:"stranded"`
 }
 
 // Names in the copy. What the ring has given up is noted as gone/TIME-FILE, with the Unix time when that was seen.
@@ -99,7 +114,7 @@ const (
 	copiedMarker = "ring" // whose copy it is, and which
 )
 
-// Config is what a Copier needs. Only Local and OfferDamaged may be nil.
+// Config is what a Copier needs. Only Local, Back and OfferDamaged may be nil.
 type Config struct {
 	Policy  Policy
 	RingID  place.RingID
@@ -115,6 +130,8 @@ type Config struct {
 	Verify func(ctx context.Context, p *catalog.Pack, index int, pace func(n int64) error) (good bool, err error)
 	// OfferDamaged calls mend for the local shards in which a read has found damage.
 	OfferDamaged func(mend func(pack place.PackID, index int) (mended bool))
+	// Back returns the scrubber's progress with missing shards.
+	Back func() BackStatus
 	// Rebuilt returns the bytes of the shards that repair has brought to this node so far.
 	Rebuilt func() int64
 	// Pin keeps the local shards of a pack from being collected, until the next call. No shard may
@@ -147,14 +164,14 @@ type Copier struct {
 	checker     copyChecker
 	relist      atomic.Bool // all packs must be gone through again
 	recognized  bool        // recognize has run
-	back        backProgress
 
 	mu       sync.Mutex
 	status   Status
 	keys     bucket.Version              // the key backup that this node wrote last
 	copyErr  error                       // the failure of the last round of copying
 	checkErr error                       // the failure of the checker
-	recent   map[shard.Name]*copiedShard // for readers during a restore
+	recent   map[shard.Name]*copiedShard // for readers
+	answer   *answer                     // the last question of Answers
 }
 
 // New returns a Copier. Without Policy.To it copies nothing.
@@ -176,8 +193,15 @@ func (c *Copier) Status() (Status, bool) {
 	c.mu.Lock()
 	s := c.status
 	c.mu.Unlock()
-	if s.Restoring = c.Fallback() != nil; !s.Restoring {
-		s.Back = BackStatus{}
+	if c.policy.To != nil && c.cfg.Back != nil {
+		if back := c.cfg.Back(); !back.Looked.Before(s.Back.Looked) {
+			s.Back = back
+		}
+	}
+	if s.Restoring = c.policy.To != nil && c.cfg.Ring.Restoring(); !s.Restoring {
+		if s.Back.Stranded = 0; s.Back.Left == 0 {
+			s.Back = BackStatus{}
+		}
 	}
 	return s, c.policy.To != nil
 }
@@ -189,7 +213,7 @@ func (c *Copier) note(f func(*Status)) {
 }
 
 // Run copies new shards and checks the copy until ctx ends. On one node of the ring it also removes
-// shards that the ring no longer needs. During a restore it only checks, and copies shards back.
+// shards that the ring no longer needs. During a restore it only checks.
 func (c *Copier) Run(ctx context.Context) {
 	if c.policy.To == nil {
 		return
@@ -198,7 +222,6 @@ func (c *Copier) Run(ctx context.Context) {
 	var checking sync.WaitGroup
 	defer checking.Wait()
 	checking.Go(func() { c.checker.loop(ctx) })
-	checking.Go(func() { c.cfg.Ring.Run(ctx, c.copyBackJob()) })
 	for waited := false; load.Pause(ctx, copyLook) == nil; {
 		if !c.cfg.Ring.Settled() {
 			continue
@@ -300,8 +323,10 @@ func (c *Copier) rewritten(name string) {
 func (c *Copier) copyAll(ctx context.Context, all []copyDue) error {
 	var failed error
 	began := c.cfg.Now()
+	s, _ := c.Status()
+	refilling := s.Back.Left > s.Back.Failed // a recheck would download shards out of turn
 	for n, due := range all {
-		if due.waits == 0 && n > 0 && c.cfg.Now().Sub(began) > copyRecheckFor {
+		if due.waits == 0 && (refilling || n > 0 && c.cfg.Now().Sub(began) > copyRecheckFor) {
 			break
 		}
 		if err := c.sweepDue(ctx); err != nil {
@@ -428,8 +453,12 @@ func (c *Copier) lockedUntil(now time.Time) time.Time {
 	if !c.policy.Lock {
 		return time.Time{}
 	}
+	return c.lockFrom(now).Add(c.policy.Keep)
+}
+
+func (c *Copier) lockFrom(now time.Time) time.Time {
 	if c.policy.LockFrom != nil {
-		now = c.policy.LockFrom()
+		return c.policy.LockFrom()
 	}
-	return now.Add(c.policy.Keep)
+	return now
 }

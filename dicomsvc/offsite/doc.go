@@ -18,11 +18,12 @@
 //   - A shard is verified before it is uploaded.
 //   - A shard that the ring no longer needs stays for Policy.Keep. A shard of an erased study is
 //     removed as soon as its lock allows.
-//   - During a restore nothing is written or removed, but locks are renewed. Reads fall back on the
-//     copy, and [Copier.CopyBack] makes the shards that the node lacks.
+//   - During a restore nothing is written or removed. Locks are renewed, except in a rehearsal.
+//   - [Copier.Fallback] is the last source of a shard, for reads and for repair. Outside a restore
+//     it serves only the packs that the catalog lists.
 //
 // # Locking
 //
-// [Copier.Run] has three loops: one copies and sweeps, one checks the copy and renews locks, and one
-// copies back. A mutex guards the status that they share. It is never held during I/O.
+// [Copier.Run] has two loops: one copies and sweeps, and one checks the copy and renews locks. A
+// mutex guards the status that they share. It is never held during I/O.
 package offsite

@@ -11,7 +11,7 @@ const (
 	copySeen  = 30 * 24 * time.Hour
 	// copyListMax bounds the shards that one round copies, and those that it looks for again: a megabyte each.
 	copyListMax = 1 << 15
-	// copySweeps is how often the copy is gone through while it keeps what the ring no longer has: locks are renewed that often too.
+	// copySweeps is how often the copy is gone through while it keeps what the ring no longer has: locks are looked at that often too.
 	copySweeps = 8
 	// copyKeysEvery is how often the key table goes there too, and copyCloseMax how long the end of the node waits for a place that does not answer.
 	copyKeysEvery = 24 * time.Hour
@@ -32,8 +32,9 @@ const (
 	copyCheckAtOnce = 16
 	// copyCheckPerLook is how many objects a node lists per copyLook on average: one request.
 	copyCheckPerLook = 1000
-	// copyProbeEvery is how many shards of another node one look at a lock stands for.
-	copyProbeEvery = 256
+	// copyStandInEvery says which passes look at the locks of other live nodes too. It must be below
+	// half of copySweeps, so that one node alone keeps every lock from ending.
+	copyStandInEvery = 3
 )
 
 const (
@@ -67,15 +68,14 @@ const (
 )
 
 const (
-	// backAtOnce is how many packs a node copies back at a time. Each holds backAheadBytes for every
-	// shard that it reads from the copy.
-	backAtOnce     = 8
-	backAheadBytes = 2 << 20
-	// A round of copying back starts new packs for backRound, and begins backLook after the last one at
-	// the earliest. In a large archive both grow, so that the survey takes one part in backSurveyShare
-	// of the time. An idle node waits backPauseMax at most.
-	backRound       = time.Minute
-	backLook        = 2 * time.Second
-	backSurveyShare = 10
-	backPauseMax    = 10 * time.Minute
+	// bulkAheadBytes is the size of a request when repair reads a whole shard.
+	bulkAheadBytes = 2 << 20
+	// copyListWait bounds the first request for a shard, so that a silent copy fails a read soon.
+	copyListWait = 15 * time.Second
+	// copyBehindWait is how long a read waits to hear whether the ring has erased its pack.
+	copyBehindWait = time.Second
+	// During an outage, a client waits answerWait to learn whether the copy answers. The result
+	// stands for answerFor.
+	answerWait = 2 * time.Second
+	answerFor  = 30 * time.Second
 )

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"path"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
@@ -19,13 +21,45 @@ import (
 
 // This file finds and opens the packs in the copy.
 
-// Fallback returns the copy's shards while the ring is being restored, and otherwise nil. Pass it to
-// erasure.Store.SetFallback.
+// Fallback returns the copy's shards, or nil without a copy. Pass it to erasure.Store.SetFallback.
 func (c *Copier) Fallback() erasure.Fallback {
-	if c.policy.To == nil || !c.cfg.Ring.Restoring() {
+	if c.policy.To == nil {
 		return nil
 	}
 	return c.recentSource
+}
+
+// An answer is one attempt to reach the copy.
+type answer struct {
+	asked     time.Time
+	decided   <-chan struct{}
+	ok, ended atomic.Bool
+}
+
+// Answers reports whether this node can read from the copy now. Callers share one request.
+func (c *Copier) Answers(ctx context.Context) bool {
+	if c.policy.To == nil {
+		return false
+	}
+	c.mu.Lock()
+	a, now := c.answer, c.cfg.Now()
+	if a == nil || a.ended.Load() && now.Sub(a.asked).Abs() >= answerFor {
+		soon, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerWait)
+		a = &answer{asked: now, decided: soon.Done()}
+		c.answer = a
+		go func() { // ends with soon, unless a share hangs; no other one starts until then
+			defer cancel()
+			all, _ := c.policy.To.Versions(soon, copiedMarker) // Run reports a failure
+			a.ok.Store(len(all) > 0)
+			a.ended.Store(true)
+		}()
+	}
+	c.mu.Unlock()
+	select {
+	case <-a.decided:
+	case <-ctx.Done():
+	}
+	return a.ok.Load()
 }
 
 // recentSource lets the images of a study share one listing of a shard's versions.
@@ -36,12 +70,12 @@ func (c *Copier) recentSource(pack place.PackID, name shard.Name) erasure.ShardS
 		c.recent = map[shard.Name]*copiedShard{}
 	}
 	if known := c.recent[name]; known == nil || known.pack != pack {
-		c.recent[name] = &copiedShard{in: c.policy.To, pack: pack, name: name}
+		c.recent[name] = &copiedShard{in: c.policy.To, pack: pack, name: name, listedIn: c}
 	}
 	return c.recent[name]
 }
 
-// OpenPack opens a pack from the copy alone, also outside a restore. Reads fail with
+// OpenPack opens a pack from the copy alone. Reads fail with
 // erasure.ErrUnavailable if the copy lacks a shard or cannot be reached. The caller closes the pack.
 func (c *Copier) OpenPack(ctx context.Context, ref erasure.PackRef) (*erasure.SealedPack, error) {
 	if c.policy.To == nil {
@@ -50,8 +84,8 @@ func (c *Copier) OpenPack(ctx context.Context, ref erasure.PackRef) (*erasure.Se
 	return c.cfg.Store.OpenFallback(ctx, ref, c.sources(0))
 }
 
-// HasPack reports whether the copy has a version of the right size of each data shard. It reads none
-// of them. It fails if the copy cannot be reached or is not mounted.
+// HasPack reports whether the copy has a version of the right size of each data shard. It fails if
+// the copy cannot be reached or is not mounted, and with bucket.ErrCold if it cannot serve a shard.
 func (c *Copier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
 	if c.policy.To == nil {
 		return false, nil
@@ -64,8 +98,38 @@ func (c *Copier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
 		if !anyFits(all, p) {
 			return false, c.mounted(ctx)
 		}
+		if v := oldestFirst(c.policy.To, all, 0)[0].version; v.Cold != "" { // a restored object keeps its class
+			if err := c.policy.To.ReadVersion(ctx, v, make([]byte, 1), 0); err != nil {
+				return false, err
+			}
+		}
 	}
 	return true, nil
+}
+
+// WholePacks lists the copy once, and returns the catalog's packs of which it has every data shard.
+func (c *Copier) WholePacks(ctx context.Context) (map[place.PackID]bool, error) {
+	whole, found := map[place.PackID]bool{}, map[place.PackID]int{}
+	if c.policy.To == nil {
+		return whole, nil
+	}
+	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+		if err != nil {
+			return nil, err
+		}
+		p, _, err := c.packOfCopied(ctx, all[0].Name)
+		if err != nil && !status.IsNotFound(err) {
+			return nil, err
+		}
+		if p == nil || !anyFits(all, p) {
+			continue
+		}
+		if found[p.ID]++; found[p.ID] == p.Geometry.K {
+			whole[p.ID] = true
+			delete(found, p.ID)
+		}
+	}
+	return whole, nil
 }
 
 // ShardHeader returns the header of an encode's first shard, and false if the copy has none. It fails

@@ -21,10 +21,12 @@ import (
 
 // A copiedShard is an erasure.ShardSource. It keeps nothing open.
 type copiedShard struct {
-	in       *bucket.Bucket
-	pack     place.PackID
-	name     shard.Name
-	ahead    int64 // the least bytes that a request fetches
+	in    *bucket.Bucket
+	pack  place.PackID
+	name  shard.Name
+	ahead int64 // the least bytes that a request fetches
+	// listedIn is the Copier whose catalog must list the pack, or nil.
+	listedIn *Copier
 	versions atomic.Pointer[[]*versionFile]
 }
 
@@ -39,13 +41,39 @@ func (c *Copier) sources(ahead int64) erasure.Fallback {
 	}
 }
 
+// Bulk returns a source that reads ahead. Repair calls it after it has caught up with the ring.
+func (s *copiedShard) Bulk() erasure.ShardSource {
+	return &copiedShard{in: s.in, pack: s.pack, name: s.name, ahead: bulkAheadBytes}
+}
+
+// checkListed refuses a pack that the ring has given up. Its shards may be gone because of an erasure
+// that this node has yet to apply, while a lock keeps them in the copy.
+func (s *copiedShard) checkListed(ctx context.Context) error {
+	c := s.listedIn
+	if c == nil || c.cfg.Ring.Restoring() {
+		return nil
+	}
+	if s.versions.Load() == nil {
+		c.cfg.Ring.TryCatchUp(ctx, copyBehindWait) // an island goes by its own catalog
+	}
+	if _, err := c.cfg.Catalog.Pack(ctx, s.pack); err != nil {
+		return fmt.Errorf("look up pack %s: %v", s.pack, err)
+	}
+	return nil
+}
+
 // ReadShard reads the oldest version whose checksums are right.
 func (s *copiedShard) ReadShard(ctx context.Context, dst []byte, off int64) error {
 	ctx, cancel := context.WithTimeout(ctx, copyReadWait)
 	defer cancel()
+	if err := s.checkListed(ctx); err != nil {
+		return err
+	}
 	files := s.versions.Load()
 	if files == nil {
-		all, err := s.in.Versions(ctx, objectName(s.name))
+		soon, cancel := context.WithTimeout(ctx, copyListWait)
+		defer cancel()
+		all, err := s.in.Versions(soon, objectName(s.name))
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@
 //     Draining and rebalancing wait for them.
 //   - A shard is written at its new place before the catalog records the move. The old file stays
 //     until every live node has applied the move and the new holder is up.
+//   - Outside a restore, a pack comes from the off-ring copy only if no returning node would help.
 //   - A file is quarantined only after the local catalog has caught up with the ring.
 //
 // # Locking

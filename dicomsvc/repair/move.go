@@ -192,6 +192,7 @@ func (r *Repairer) run(ctx context.Context, job repairJob) {
 		return
 	}
 	v := r.budgeted(ctx)
+	v.hasCopy = r.hasCopy(ctx)
 	plan := r.plan(p, &v)
 	if !job.from.IsZero() && len(plan.moves) == 0 && p.Placement[job.index].Node == job.from {
 		plan.moves = v.lighter(p, job.index, r.self)
@@ -267,10 +268,13 @@ func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boos
 	if err != nil {
 		return err
 	}
-	err = r.cfg.Store.Rebuild(ctx, erasure.RebuildSpec{
+	spec := erasure.RebuildSpec{
 		Pack: retrieve.ShardsOf(p), Index: m.Index, Root: p.Roots[m.Index], Disk: m.To.Disk, Generation: mine.generation, Leave: leave,
 		Pace: func(ctx context.Context, n int) error { return r.pace.wait(ctx, n, boost) },
-	})
+	}
+	if err = r.cfg.Store.Rebuild(ctx, spec); needsCopy(err) && r.hasCopy(ctx) {
+		err = r.fromCopy(ctx, spec, err)
+	}
 	if errors.Is(err, erasure.ErrBeingMade) {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // OfferDamaged calls mend for each local shard that is known to be damaged, and forgets those for
-// which it returns true. It serves a restore, during which the Scrubber repairs nothing itself.
+// which it returns true. It serves offsite.Copier.CopyBack.
 func (p *Scrubber) OfferDamaged(mend func(pack place.PackID, index int) bool) {
 	p.mu.Lock()
 	damaged := slices.Collect(maps.Keys(p.damaged))

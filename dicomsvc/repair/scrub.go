@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -66,6 +67,8 @@ type ScrubberConfig struct {
 	Meter   *load.Meter
 	// Local records the progress of the round. Without it, every start begins a new round.
 	Local *local.DB
+	// HasCopy is set if the store falls back on an off-ring copy.
+	HasCopy bool
 
 	Now func() time.Time
 	Log *slog.Logger
@@ -85,9 +88,13 @@ type Scrubber struct {
 	wake      chan struct{} // cap 1
 	pace      *load.Pace
 	savedAt   time.Time
-	openSaved bool      // whether damaged shards wait, as it was saved
-	compareAt time.Time // catalog and disk
-	compared  int       // steps of the comparison under way
+	openSaved bool           // whether damaged shards wait, as it was saved
+	compareAt time.Time      // catalog and disk
+	compared  int            // steps of the comparison under way
+	missing   []missingShard // found by that comparison
+	backoff   time.Duration  // see rebuildMissing
+	stranded  int            // packs; see Shortfall
+	queued    atomic.Int64   // missing shards that have not had their turn
 
 	pacing     chan struct{} // holds a token while a reader uses pace
 	rebuilding chan struct{} // holds a token for each shard that is being rebuilt
@@ -102,6 +109,7 @@ type Scrubber struct {
 	damaged          map[shardOf]*damage
 	busy             map[shardOf]bool // read or mended at this moment
 	why              string
+	shortfall        Shortfall              // its Failed counts only the failures that damaged has no room for
 	held             map[place.DiskID]int64 // bytes of shards
 	readingSince     time.Time              // without a break; zero while no part is due
 }
@@ -159,7 +167,12 @@ func (p *Scrubber) Run(ctx context.Context) {
 		}
 		rest := scrubLook
 		if p.cfg.Ring.Restoring() {
-			restored = true
+			if !restored {
+				restored, p.compareAt = true, time.Time{}
+			}
+			if p.cfg.HasCopy && p.cfg.Ring.Settled() {
+				p.cfg.Ring.Jobs().Report(ctx, scrubbing, p.workInRestore(ctx))
+			}
 		} else if p.cfg.Ring.Settled() {
 			if restored { // the disaster may have reached the shards too
 				restored = false
@@ -321,7 +334,12 @@ func lastBefore(part int) (id place.PackID) {
 // was good. pace is called with the size of each read, and may be nil.
 func (p *Scrubber) Verify(ctx context.Context, pack *catalog.Pack, i int, pace func(n int64) error) (good bool, err error) {
 	key := shardOf{pack.ID, i}
-	p.mu.Lock()
+	for p.mu.Lock(); p.busy[key]; p.mu.Lock() { // two rebuilds would share one temporary file
+		p.mu.Unlock()
+		if err := load.Pause(ctx, scrubLook); err != nil {
+			return false, err
+		}
+	}
 	p.busy[key] = true
 	p.mu.Unlock()
 	defer func() {
@@ -352,7 +370,7 @@ func (p *Scrubber) Verify(ctx context.Context, pack *catalog.Pack, i int, pace f
 	}
 	p.cfg.Meter.Stats().BadBlocks.Add(int64(blocks))
 	p.cfg.Log.Warn("damaged shard found; rebuilding it from the other shards", "pack", pack.ID, "shard", i, "blocks", blocks, "err", err)
-	rebuild := func() error { return p.store.Mend(ctx, ref, i, pack.Roots[i], pace) }
+	rebuild := func() error { return p.rebuild(ctx, ref, i, pack.Roots[i], pace) }
 	if err := holding(ctx, p.rebuilding, rebuild); err != nil {
 		return false, err
 	}
@@ -362,6 +380,22 @@ func (p *Scrubber) Verify(ctx context.Context, pack *catalog.Pack, i int, pace f
 	p.cfg.Meter.Stats().ShardsMended.Add(1)
 	p.cfg.Log.Info("shard mended", "pack", pack.ID, "shard", i)
 	return false, nil
+}
+
+// rebuild writes a shard in its place, from the ring or else from the off-ring copy.
+func (p *Scrubber) rebuild(ctx context.Context, ref erasure.PackRef, i int, root [32]byte, pace func(n int64) error) error {
+	err := p.store.Mend(ctx, ref, i, root, pace)
+	if !p.cfg.HasCopy || !needsCopy(err) {
+		return err
+	}
+	spec := erasure.RebuildSpec{Pack: ref, Index: i, Disk: ref.Placement[i].Disk, Root: root, Generation: ref.Generation}
+	if pace != nil {
+		spec.Pace = func(_ context.Context, n int) error { return pace(int64(n)) }
+	}
+	if err = p.repairer.fromCopy(ctx, spec, err); err != nil && !errors.Is(err, erasure.ErrUnavailable) {
+		return fmt.Errorf("%w: %w", erasure.ErrUnavailable, err) // so hot copies are kept
+	}
+	return err
 }
 
 // passed books that a part was read in a round.
@@ -425,10 +459,12 @@ func (p *Scrubber) list(key shardOf, err error, beyond bool) {
 	defer p.mu.Unlock()
 	d := p.damaged[key]
 	if d == nil {
-		d = &damage{}
-		if len(p.damaged) < damagedMax {
-			p.damaged[key] = d
+		if len(p.damaged) >= damagedMax {
+			p.shortfall.Failed++
+			return
 		}
+		d = &damage{}
+		p.damaged[key] = d
 	}
 	if d.tries == 0 {
 		p.cfg.Log.Error("repair of a damaged shard failed; retrying", "pack", key.pack, "shard", key.index, "err", err)
@@ -470,7 +506,13 @@ func (p *Scrubber) mendDue(ctx context.Context) {
 	}
 	defer p.mending.Store(false)
 	for _, key := range p.due() {
-		err := p.mend(ctx, key, nil)
+		p.mu.Lock()
+		taken := p.busy[key] || p.damaged[key] == nil
+		p.mu.Unlock()
+		if taken {
+			continue
+		}
+		err := p.mend(ctx, key)
 		if ctx.Err() != nil {
 			return
 		}
@@ -506,12 +548,12 @@ func (p *Scrubber) due() (keys []shardOf) {
 }
 
 // mend mends a listed shard, unless the catalog no longer wants it here.
-func (p *Scrubber) mend(ctx context.Context, key shardOf, pace func(n int64) error) error {
+func (p *Scrubber) mend(ctx context.Context, key shardOf) error {
 	pack, err := p.wanted(ctx, key)
-	if pack == nil || err != nil {
+	if pack == nil || err != nil || p.awaitsTurn(pack, key.index) {
 		return err
 	}
-	_, err = p.Verify(ctx, pack, key.index, pace)
+	_, err = p.Verify(ctx, pack, key.index, nil)
 	return err
 }
 
@@ -555,7 +597,7 @@ func (p *Scrubber) CompareSoon() {
 func (p *Scrubber) Damaged() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.damaged)
+	return max(len(p.damaged), p.shortfall.Failed+int(p.queued.Load()))
 }
 
 // OldestRead returns a time since which every shard of this node was written or read in full.

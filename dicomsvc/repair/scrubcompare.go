@@ -47,23 +47,24 @@ func (p *Scrubber) compareIfDue(ctx context.Context) error {
 
 // compare holds the catalog against the disks both ways, part by part. It rebuilds the missing
 // shards, and then quarantines those that the ring does not know. It stops after most packs or files
-// in a row without a missing shard, and returns the time until the next call.
+// unless it has found a missing shard, and returns the time until the next call.
 func (p *Scrubber) compare(ctx context.Context, most int) (pause time.Duration, err error) {
+	pause = compareEvery
 	for calm := 0; p.compared < 2*patrolParts; p.compared++ {
-		if calm >= most {
+		if calm >= most && len(p.missing) == 0 {
 			return min(time.Duration(calm)*compareRest, compareRestMax), nil
 		}
-		var seen, missing int
+		var seen int
 		if p.compared < patrolParts {
-			seen, missing, err = p.findMissing(ctx, p.compared)
+			seen, err = p.findMissing(ctx, p.compared)
 		} else if !p.cfg.Ring.Following() {
 			seen, err = p.strays(ctx, byte(p.compared-patrolParts))
 		}
 		if err != nil {
 			return 0, err
 		}
-		if calm += seen; missing > 0 {
-			calm = 0
+		if calm += seen; p.compared == patrolParts-1 && p.rebuildMissing(ctx) {
+			pause, most = p.backoff, math.MaxInt // only another comparison finds those shards again
 		}
 	}
 	if !p.cfg.Ring.Following() {
@@ -72,34 +73,7 @@ func (p *Scrubber) compare(ctx context.Context, most int) (pause time.Duration, 
 		}
 	}
 	p.compared = 0
-	return compareEvery, nil
-}
-
-// findMissing rebuilds the shards of a part that belong here and have no file.
-func (p *Scrubber) findMissing(ctx context.Context, part int) (packs, missing int, err error) {
-	err = p.eachBatch(ctx, part, lastBefore(part), func(batch []*catalog.Pack) error {
-		packs += len(batch)
-		for _, pack := range batch {
-			for i, slot := range pack.Placement {
-				if slot.Node != p.self || !p.store.Keeps(slot.Disk) {
-					continue
-				}
-				has, err := p.store.HasShard(slot.Disk, pack.Encode, i)
-				if err == nil && !has {
-					missing++
-					err = p.mend(ctx, shardOf{pack.ID, i}, p.making(ctx, pack, i))
-				}
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
-				if err != nil {
-					p.put(ctx, shardOf{pack.ID, i}, err)
-				}
-			}
-		}
-		return nil
-	})
-	return packs, missing, err
+	return pause, nil
 }
 
 // making returns what holds back the making of a missing shard: the pace of repair, so that a disk that was replaced fills as fast as

@@ -19,6 +19,8 @@ type ringView struct {
 	by    map[place.NodeID]place.Node
 	lost  place.LostDisks
 	now   time.Time
+	// hasCopy lets plan rebuild the packs that the ring has lost.
+	hasCopy bool
 
 	reserve room.Reserve // set by budgeted
 }
@@ -49,6 +51,8 @@ type packPlan struct {
 	missing int  // lost shards that are due or soon due, whether or not a node can take them
 	cramped int  // due shards that lack only room
 	moves   []place.Move
+
+	fromCopy bool // no returning node would make the pack readable, so it comes from the off-ring copy
 }
 
 // plan decides what is to be done about a pack. All nodes that see the same ring decide alike.
@@ -92,8 +96,11 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 	}
 	plan.away = len(away)
 	plan.urgent = plan.hurt && plan.margin >= 0 && !place.Survives(p.Geometry, left, v.live).Meets(place.SurviveNode)
-	if plan.margin < 0 { // only what is still there can go elsewhere
-		away = slices.DeleteFunc(away, func(i int) bool { return !v.live(p.Placement[i].Node) })
+	if plan.margin < 0 { // only what is still there can go elsewhere, or what only the copy has
+		plan.fromCopy = v.hasCopy && plan.margin+v.mayReturn(p.Placement) < 0
+		away = slices.DeleteFunc(away, func(i int) bool {
+			return !v.live(p.Placement[i].Node) && (!plan.fromCopy || v.mayReturn(p.Placement[i:i+1]) > 0)
+		})
 	}
 	if plan.margin < 0 || plan.margin > marginSoon && !plan.urgent {
 		soon = nil
@@ -199,6 +206,9 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 		if !job.whole {
 			t.lost[m.To.Node] += packs
 		}
+		if plan.fromCopy && !job.whole && m.Index >= p.Geometry.K && plan.moves[0].Index < p.Geometry.K {
+			continue // parity follows from the data shards, without another download
+		}
 		if m.To.Node == r.self {
 			t.jobs = keepUrgent(append(t.jobs, job))
 			status.Here += packs
@@ -259,6 +269,7 @@ func (t *tally) addUnmendable(ctx context.Context) error {
 // survey looks at the packs that need work. It returns the most urgent shards that this node is to make, and whether anything waits or rests anywhere.
 func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err error) {
 	v := r.budgeted(ctx)
+	v.hasCopy = r.hasCopy(ctx)
 	status := Status{At: v.now}
 	want := r.cfg.Ring.Survive()
 	if want == place.SurviveAuto {

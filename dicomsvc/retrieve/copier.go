@@ -51,6 +51,10 @@ var containers sync.Pool
 // for a disk or another node. Prepare may run concurrently with itself and with Copy.
 func (c *Copier) Prepare(o *Object) *Prepared {
 	p, stored := &Prepared{object: o}, o.Container()
+	if down := o.packedIn.Outage(); down.cutsOffManifest(o.ctx, o.instance.located.Pack) && down.hasCopy(o.ctx) {
+		p.err = ErrOutOfReach // a reseal must not download the archive during an outage
+		return p
+	}
 	if stored == nil || c.Decode || stored.Size() > fetchBytesMax {
 		return p
 	}

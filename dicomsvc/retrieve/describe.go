@@ -329,10 +329,10 @@ func (c *manifestCache) get(key seriesKey) (*seriesDescriptions, <-chan struct{}
 var errSeriesLong = errors.New("series longer than the cache")
 
 func (src *Source) readSeries(ctx context.Context, key seriesKey) (*seriesDescriptions, error) {
-	if src.Outage().cutsOffManifest(ctx, key.pack) {
+	if down := src.Outage(); down.cutsOffManifest(ctx, key.pack) && !down.hasCopy(ctx) {
 		return nil, ErrOutOfReach
 	}
-	pack, err := src.OpenPack(ctx, key.pack)
+	pack, err := src.openPack(ctx, key.pack, nil)
 	if err != nil {
 		return nil, err
 	}

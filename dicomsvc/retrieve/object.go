@@ -31,6 +31,7 @@ type Object struct {
 	opener   *Service  // set with reading
 	// trustChunks lets a whole read of a container rely on its checksums instead of the SHA-256.
 	trustChunks bool
+	packedIn    *Source // set if the object is read from its pack
 }
 
 // copyRange copies n stored bytes to w, and counts them if a caller opened the object.

@@ -37,7 +37,7 @@ type Outage struct {
 }
 
 // Outage returns nil if every data node is up. It also returns nil while the node does not know
-// that yet, and while a restore may read from the off-ring copy. src may be nil.
+// that yet, and while a restore brings the nodes back. src may be nil.
 func (src *Source) Outage() *Outage {
 	if src == nil || src.cfg.Ring == nil {
 		return nil
@@ -68,6 +68,11 @@ func (src *Source) knowsLiveNodes() bool {
 
 func (o *Outage) isUp(id place.NodeID) bool { return !slices.Contains(o.down, id) }
 
+// hasCopy reports whether sealed versions can be read from the off-ring copy.
+func (o *Outage) hasCopy(ctx context.Context) bool {
+	return o.source.cfg.Copy != nil && o.source.cfg.Copy.Answers(ctx)
+}
+
 // Affects reports whether an instance of a study cannot be read. If series is not empty, only that
 // series counts. Other nodes are asked only for the first and the last instance that is missing
 // from each pack, because a journal evicts its hot copies in order.
@@ -83,13 +88,13 @@ func (o *Outage) Affects(ctx context.Context, r *catalog.Reader, study, series s
 		if !o.cutsOff(ctx, in.Located) {
 			continue
 		}
-		if _, asked := last[in.Pack]; !asked && !o.isHotNearby(ctx, in.Located) {
+		if _, asked := last[in.Pack]; !asked && !o.isElsewhere(ctx, in.Located) {
 			return true, nil
 		}
 		last[in.Pack] = in.Located
 	}
 	for _, l := range last {
-		if !o.isHotNearby(ctx, l) {
+		if !o.isElsewhere(ctx, l) {
 			return true, nil
 		}
 	}
@@ -98,7 +103,7 @@ func (o *Outage) Affects(ctx context.Context, r *catalog.Reader, study, series s
 
 // AffectsInstance reports whether a version cannot be read.
 func (o *Outage) AffectsInstance(ctx context.Context, l catalog.Located) bool {
-	return o.cutsOff(ctx, l) && !o.isHotNearby(ctx, l)
+	return o.cutsOff(ctx, l) && !o.isElsewhere(ctx, l)
 }
 
 // packsSuffice reports whether a study's own packs hold all of it and can be read. So a ring that
@@ -111,7 +116,7 @@ func (o *Outage) packsSuffice(ctx context.Context, r *catalog.Reader, uid string
 	packs, err := r.Packs(ctx, uid)
 	packed := 0
 	for i := range packs {
-		if !ShardsOf(&packs[i]).Decodable(o.isUp) {
+		if !ShardsOf(&packs[i]).Decodable(o.isUp) && !o.hasCopy(ctx) {
 			return false, err
 		}
 		packed += packs[i].Instances
@@ -146,12 +151,12 @@ func (o *Outage) lookUp(ctx context.Context, id place.PackID) bool {
 	return o.pack != nil
 }
 
-// isHotNearby reports whether a node that is up has a hot copy of a version, or may have one.
-func (o *Outage) isHotNearby(ctx context.Context, l catalog.Located) bool {
+// isElsewhere reports whether the off-ring copy or a live node's hot copy may supply a version.
+func (o *Outage) isElsewhere(ctx context.Context, l catalog.Located) bool {
 	if l.State != catalog.VersionSealed {
 		return false
 	}
-	if o.stalled {
+	if o.stalled || o.hasCopy(ctx) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -210,6 +215,9 @@ func (o *Outage) open(ctx context.Context, l catalog.Located) (erasure.Object, e
 	if l.State == catalog.VersionSealed {
 		if hot := o.source.hotNearby(ctx, l); hot != nil {
 			return &journalCopy{Object: hot, source: o.source, located: l}, nil
+		}
+		if o.hasCopy(ctx) {
+			return nil, nil
 		}
 	}
 	if o.probe(ctx, l); o.cutsOff(ctx, l) {

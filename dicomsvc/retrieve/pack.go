@@ -3,11 +3,13 @@ package retrieve
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -28,17 +30,40 @@ func PackKeyAAD(ring place.RingID, pack place.PackID, encode place.EncodeID) []b
 	return append(aad, encode[:]...)
 }
 
-// OpenPack opens a sealed pack for reading. The caller closes it.
+// OpenPack opens a sealed pack for reading. Outside a restore it leaves out the off-ring copy,
+// because Storage Commitment vouches for the ring. The caller closes the pack.
 func (src *Source) OpenPack(ctx context.Context, id place.PackID) (*erasure.SealedPack, error) {
+	if src.cfg.Catalog.Restoring() {
+		return src.openPack(ctx, id, nil)
+	}
+	return src.openPack(ctx, id, func(place.NodeID) bool { return false })
+}
+
+func (src *Source) openPack(ctx context.Context, id place.PackID, away func(place.NodeID) bool) (*erasure.SealedPack, error) {
 	ref, err := src.findPack(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+	ref.Away = away
 	pack, err := src.cfg.Store.OpenSealed(ctx, ref)
 	if err != nil {
 		return nil, status.FromRead(err)
 	}
 	return pack, nil
+}
+
+// Present returns the placement of a pack without the shards that have not come back since a restore.
+func (src *Source) Present(ctx context.Context, p *catalog.Pack) place.Placement {
+	if last, err := setting.LastRestore.Get(src.cfg.Catalog); err != nil || p.SealedAt.After(last.Began) {
+		return p.Placement
+	}
+	present, up := make(place.Placement, len(p.Placement)), append(src.nearby(), src.cfg.Ring.Self())
+	for i, slot := range p.Placement {
+		if slices.Contains(up, slot.Node) && src.cfg.Store.Reaches(ctx, ShardsOf(p), i) {
+			present[i] = slot
+		}
+	}
+	return present
 }
 
 func (src *Source) findPack(ctx context.Context, id place.PackID) (erasure.PackRef, error) {

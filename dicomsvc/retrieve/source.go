@@ -31,7 +31,9 @@ type SourceConfig struct {
 	Directory access.Directory
 	// HashReads makes every whole read compute the SHA-256, also of a compressed copy.
 	HashReads bool
-	Log       *slog.Logger
+	// Copy says whether the off-ring copy can stand in for nodes that are down. It may be nil.
+	Copy interface{ Answers(context.Context) bool }
+	Log  *slog.Logger
 }
 
 // A Source reads stored instances and caches their headers. It checks no principal: it serves the
@@ -93,7 +95,11 @@ func (src *Source) openLocated(ctx context.Context, in *Instance) (*Object, erro
 	if err != nil {
 		return nil, err
 	}
-	return &Object{ctx: ctx, instance: in, from: src.decode(in.located, stored), trustChunks: !src.cfg.HashReads}, nil
+	o := &Object{ctx: ctx, instance: in, from: src.decode(in.located, stored), trustChunks: !src.cfg.HashReads}
+	if _, ok := stored.(*packCopy); ok {
+		o.packedIn = src
+	}
+	return o, nil
 }
 
 // openNearest opens the stored bytes of the nearest copy of a version.

@@ -25,6 +25,8 @@ import (
 var (
 	// ErrNotFound: there is no object of that name.
 	ErrNotFound = errors.New("no such object")
+	// ErrCold means that the object is in an archive tier, which serves no reads.
+	ErrCold = errors.New("restore the objects from cold storage at the service, and keep them in a class that is read at once, such as STANDARD_IA or GLACIER_IR")
 	// ErrConfig: the configuration names nothing that can be opened.
 	ErrConfig = errors.New("off-ring copy")
 )

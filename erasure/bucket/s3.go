@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -182,8 +183,11 @@ func (f *s3File) fetch(off int64) error {
 	}
 	body, _, _, err := (minio.Core{Client: f.s3.client}).GetObject(f.ctx, f.s3.bucket, f.s3.prefix+f.name, o)
 	if hasCode(err, "AccessDenied") && f.version.Current && o.VersionID != "" {
-		f.version = Version{} // these credentials may read by name only
+		f.version = Version{Cold: f.version.Cold} // these credentials may read by name only
 		return f.fetch(off)
+	}
+	if hasCode(err, "InvalidObjectState") {
+		return fmt.Errorf("%w (%s): %w", err, cmp.Or(f.version.Cold, "an archive tier"), ErrCold)
 	}
 	if err != nil {
 		return missing(err)

@@ -106,9 +106,12 @@ func (s *s3) entries(ctx context.Context, prefix string) iter.Seq2[Version, erro
 }
 
 func (s *s3) version(o minio.ObjectInfo) Version {
+	if o.StorageClass != "GLACIER" && o.StorageClass != "DEEP_ARCHIVE" {
+		o.StorageClass = ""
+	}
 	return Version{
 		Name: strings.TrimPrefix(o.Key, s.prefix), ID: o.VersionID, ETag: o.ETag, Size: o.Size,
-		Modified: o.LastModified, Current: o.IsLatest, DeleteMarker: o.IsDeleteMarker,
+		Modified: o.LastModified, Current: o.IsLatest, DeleteMarker: o.IsDeleteMarker, Cold: o.StorageClass,
 	}
 }
 

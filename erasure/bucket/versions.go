@@ -26,6 +26,8 @@ type Version struct {
 	DeleteMarker bool
 	// Partial is set when the credentials may not list versions, so older ones may be hidden.
 	Partial bool
+	// Cold names the storage class, if the service must restore the version before a read.
+	Cold string
 }
 
 func (v Version) hasID() bool { return v.ID != "" && v.ID != "null" }
@@ -139,6 +141,15 @@ func (b *Bucket) RetainVersion(ctx context.Context, v Version, until time.Time) 
 		return b.failed("lock", v.Name, s.retainVersion(ctx, v, until))
 	}
 	return b.Retain(ctx, v.Name, until)
+}
+
+// RenewVersion locks a version for keep from now on, unless more than half of that is left. Reading
+// a lock is much cheaper than writing one.
+func (b *Bucket) RenewVersion(ctx context.Context, v Version, now time.Time, keep time.Duration) error {
+	if until, err := b.VersionLocked(ctx, v); err == nil && until.Sub(now) > keep/2 {
+		return nil
+	}
+	return b.RetainVersion(ctx, v, now.Add(keep))
 }
 
 // VersionLocked is Locked for one version.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/offsite"
+	"osteon/erasure/bucket"
 )
 
 const (
@@ -81,6 +82,14 @@ func (r CopyReport) Findings(now time.Time) (all []Finding) {
 	if r.VersionsDenied {
 		add("versions", HealthWarn, "Allow s3:ListBucketVersions and s3:GetObjectVersion for copy.credentials.",
 			"the credentials of the off-ring copy may not list versions, so hidden shards can be neither locked nor erased")
+	}
+	if r.Cold > 0 {
+		add("cold", HealthWarn, "Remove the bucket's lifecycle rule for that class; "+bucket.ErrCold.Error()+".",
+			"%d shards in the off-ring copy are in the storage class %s, which serves no read, repair or restore", r.Cold, r.ColdClass)
+	}
+	if r.Back.Left > 0 {
+		add("back", HealthWarn, "Keep the off-ring copy reachable. osteon scrub status says why a rebuild fails.",
+			"this node has yet to rebuild %d shards, whose studies may depend on the off-ring copy", r.Back.Left)
 	}
 	if r.Back.Stranded > 0 {
 		add("stranded", HealthWarn, "Before you end the restore, bring back the missing nodes, or give them up with osteon node remove --force.",

@@ -26,6 +26,8 @@ func TestCopyFindings(t *testing.T) {
 		{offsite.Status{Foreign: 2, ForeignExample: "shards/x"}, HealthBad, "shards/x", 0},
 		{offsite.Status{Restoring: true}, HealthGood, "only reads", 0},
 		{offsite.Status{Restoring: true, Back: offsite.BackStatus{Stranded: 2}}, HealthWarn, "2 packs", 0},
+		{offsite.Status{Back: offsite.BackStatus{Left: 3}}, HealthWarn, "rebuild 3 shards", 0},
+		{offsite.Status{Cold: 2, ColdClass: "GLACIER"}, HealthWarn, "class GLACIER", 0},
 		{offsite.Status{Missing: 1}, HealthBad, "vanished", 0},
 		{offsite.Status{Rewritten: 1, RewrittenAt: hour}, HealthWarn, "written again", 0},
 		{offsite.Status{Rewritten: 1, RewrittenAt: days}, HealthGood, "0 of", 0},

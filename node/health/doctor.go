@@ -134,6 +134,6 @@ func (rep *Reporter) examineShards(note noting) {
 		return
 	}
 	note("shards", worse(s.Bad > 0, s.Waiting > 0),
-		"The node repairs damaged shards automatically while enough other shards are readable. Replace the disk if the number keeps growing.",
+		"The node repairs damaged shards from the other shards, or else from the off-ring copy. If some stay, osteon scrub status says why. Replace the disk if the number keeps growing.",
 		"%d shards checked since %s, %d damaged or missing, %d of them not repaired", s.Checked, s.Started.Format(time.DateOnly), s.Bad, s.Waiting)
 }

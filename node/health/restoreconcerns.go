@@ -24,7 +24,7 @@ func (rep *Reporter) examineRestore(all *findings) {
 	state, err := setting.Restoring.Get(rep.cat)
 	if old := rep.member.Path(member.ReplacedDir); err == nil {
 		note("restore", HealthWarn, "Follow it with osteon restore status, and end it with osteon restore finish.",
-			"a restore has been under way since %s; nothing is deleted, repaired, resealed, committed or forwarded", local(state.Began))
+			"a restore has been under way since %s; nothing is deleted, moved, resealed, committed or forwarded", local(state.Began))
 	} else if statefile.Exists(rep.env.FS, old) {
 		note("restore", HealthWarn, "Delete that folder, or move it to where you keep evidence. Erasing a patient does not remove data from it.",
 			"%s holds this node's files from before the restore", old)

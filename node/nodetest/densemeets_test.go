@@ -199,7 +199,7 @@ func TestReturnToATimeBeforeAPackWasDense(t *testing.T) {
 					}
 				}
 				a.RestoreInPlace(good)
-				s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+				s.finishWithAllShards()
 				if got := packOf(t, a.Node(), dense.Study); name == "whole" && (got.ID != dense.ID || !got.SealedAt.Equal(dense.SealedAt)) {
 					t.Errorf("got the pack %+v, want %+v", got, dense)
 				}
@@ -230,7 +230,7 @@ func TestReturnToATimeBeforeADeletionWaitsForAnUnreadableCopy(t *testing.T) {
 		a.RestoreInPlace(good)
 		s.wantError(s.finishRestore(true), "copy is not in")
 		s.ring.must(errors.Join(fs.Rename("/ring.away", "/ring"), fs.Rename("/shard.away", old)))
-		s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+		s.finishWithAllShards()
 		s.wantAllReadable(objects)
 	})
 }

@@ -102,7 +102,7 @@ func TestARestoreSaysWhyItCannotTakeTheEarlierPack(t *testing.T) {
 						t.Errorf("the deleted image: %s", got)
 					}
 				}
-				s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+				s.finishWithAllShards()
 				s.wantAllReadable(objects[1:])
 			})
 		})
@@ -151,7 +151,7 @@ func TestForceDoesNotEndARestoreWhoseSurveyFailed(t *testing.T) {
 				s.wantError(s.finishRestore(true), "copy is not in")
 				mount(".away", "")
 				a.Disk.Watch(nil)
-				s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+				s.finishWithAllShards()
 				s.wantReadable("a1", kept)
 			})
 		})

@@ -108,7 +108,7 @@ func TestAnUnfitPackDoesNotHideOneThatCannotBeRead(t *testing.T) {
 		}
 		s.wantError(s.finishRestore(true), "only the off-ring copy has")
 		s.flip(second)
-		s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+		s.finishWithAllShards()
 		s.wantAllReadable(kept)
 	})
 }
@@ -128,7 +128,7 @@ func TestForceDoesNotGiveUpANewerPackThatCannotBeRead(t *testing.T) {
 		s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 		s.wantError(s.finishRestore(true), "only the off-ring copy has")
 		s.flip(path)
-		s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+		s.finishWithAllShards()
 		s.wantAllReadable(objects)
 	})
 }

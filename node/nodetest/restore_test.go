@@ -75,6 +75,12 @@ func (s *scenario) finishRestore(force bool) error {
 	return err
 }
 
+// finishWithAllShards ends a restore once no read needs the off-ring copy.
+func (s *scenario) finishWithAllShards() {
+	s.Helper()
+	s.ring.Await("the restore ends", func() bool { return s.restoreReport().OnlyInCopy == 0 && s.finishRestore(false) == nil })
+}
+
 // The first node's backup is old. Since then, packs were sealed and merged, and a node got a disk.
 func TestRestoreTakesInWhatIsNewerThanTheBackup(t *testing.T) {
 	t.Parallel()
@@ -267,8 +273,8 @@ func TestProofAndRestoreFromTheOffRingCopy(t *testing.T) {
 		s.ring.must(a.Disk.Mount().RemoveAll("/osteon"))
 		a.RestoreInPlace(node.RestoreRequest{Identity: key})
 		s.wantReadable("a1", kept)
-		s.ring.Await("the study is copied back", func() bool { return s.finishRestore(false) == nil })
-		s.ring.must(a.Disk.Mount().RemoveAll("/shards"))
+		s.ring.Await("the study is copied back", func() bool { return s.restoreReport().OnlyInCopy == 0 })
+		s.ring.must(errors.Join(s.finishRestore(false), a.Disk.Mount().RemoveAll("/shards")))
 		s.wantReadable("a1", kept)
 	})
 }

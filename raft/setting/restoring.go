@@ -25,6 +25,14 @@ type Restoration struct {
 	Index  uint64    `json:"index"`
 	First  uint64    `json:"first"`
 	Newest time.Time `json:"newest"`
+	// Rehearsal is set if the real ring still owns the off-ring copy. Such a restore never ends.
+	Rehearsal bool `json:"rehearsal,omitempty"`
+}
+
+// Rehearsing reports whether the ring is the rehearsal of a restore.
+func Rehearsing(cat *catalog.Catalog) bool {
+	r, err := Restoring.Get(cat)
+	return err == nil && r.Rehearsal
 }
 
 // Proofs holds each node's last trial of a restore, by node ID. It needs edition 6.

@@ -135,7 +135,7 @@ settings:
   copy.region: The bucket's region.
   copy.credentials: A credentials file in the format of the AWS command line, with a `[default]` section.
   copy.keep: How long the copy keeps packs that the ring has deleted or resealed. Erased studies are removed as soon as they are not locked.
-  copy.lock: Use S3 object lock, so that nobody can delete an object for the time of `keep`.
+  copy.lock: Use S3 object lock, so that nobody can delete an object for the time of `keep`. A lock is renewed when it is half spent.
   copy.rate: The most bytes that this node copies per second. Copying drops to a sixteenth of this while clients store or read.
   audit.on_failure: "What the node does while it cannot write audit records. `continue` serves all requests and raises the alarm. `refuse` also refuses requests for patient data."
   audit.syslog.to: "`host:port` of an IHE ATNA audit repository that takes syslog over TLS. The usual port is 6514."

@@ -43,7 +43,7 @@ func (r *Runner) Report(ctx context.Context, name string, err error) {
 		return
 	}
 	s := r.statuses[name]
-	if s.Name, s.Failures, s.Cause, s.tried = name, s.Failures+1, Cause(err), now; s.Failures == 1 {
+	if s.Name, s.Failures, s.Cause, s.tried = name, s.Failures+1, bothEnds(err), now; s.Failures == 1 {
 		s.FailingSince = now
 	}
 	if now.Sub(s.logged).Abs() >= logEvery {
@@ -116,4 +116,13 @@ func Cause(err error) string {
 		return text
 	}
 	return strings.ToValidUTF8(text[:causeBytesMax], "")
+}
+
+// bothEnds is Cause with the end of a long text too, which has the last cause and the remedy.
+func bothEnds(err error) string {
+	text := err.Error()
+	if len(text) <= 2*causeBytesMax {
+		return text
+	}
+	return Cause(err) + " ... " + strings.ToValidUTF8(text[len(text)-causeBytesMax:], "")
 }

@@ -10,6 +10,7 @@ import (
 	"osteon/erasure/bucket"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -133,14 +134,14 @@ func (c *chain) resume(ctx context.Context, g *generation) error {
 // relock renews the locks of the newest generation.
 func (c *chain) relock(ctx context.Context, g *generation) error {
 	now := c.cfg.Now()
-	if g == nil || c.lockFor == 0 || len(c.recipients) == 0 || now.Sub(c.relocked).Abs() < c.lockFor/8 {
+	if g == nil || c.lockFor == 0 || len(c.recipients) == 0 || now.Sub(c.relocked).Abs() < c.lockFor/8 || setting.Rehearsing(c.cfg.Catalog) {
 		return nil
 	}
 	for _, f := range g.files {
 		if i := slices.Index(g.keys, f.Name); i >= 0 && i < len(g.keys)-1 || strings.HasPrefix(c.relockedUpTo, g.name) && f.Name <= c.relockedUpTo {
 			continue
 		}
-		if err := errors.Join(c.in.RetainVersion(ctx, f, c.cfg.LockFrom().Add(c.lockFor)), c.keepUp(ctx)); err != nil {
+		if err := errors.Join(c.in.RenewVersion(ctx, f, c.cfg.LockFrom(), c.lockFor), c.keepUp(ctx)); err != nil {
 			return err
 		}
 		c.relockedUpTo = f.Name

@@ -2,23 +2,24 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"osteon/dicomsvc/retrieve"
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
 )
 
-// recentSeal is the age up to which a pack may well have missed the off-ring copy. Each count looks
-// for these, so that an admin learns of them at the start of a long restore.
-const recentSeal = 30 * time.Minute
+// copySample is how many packs each count looks up in the off-ring copy one by one.
+const copySample = 100
 
 // count finds the studies that the nodes which are back cannot give. It reads only the images that
 // reinstate takes in.
 func (v *survey) count(ctx context.Context, r *Report) error {
+	v.cold = nil
 	lost := map[string]bool{}
 	var missing []lostPack
 	lose := func(p *catalog.Pack) { missing = append(missing, lostPack{p.ID, p.Study, p.SealedAt}) }
@@ -45,8 +46,11 @@ func (v *survey) count(ctx context.Context, r *Report) error {
 	if r.Unreadable > 0 {
 		r.problem("Studies that cannot be read whole: %d. Bring back more nodes, or have these studies sent again.", r.Unreadable)
 	}
-	if r.OnlyInCopy > 0 {
-		r.problem("Packs that only the off-ring copy has: %d. Wait until they are copied back, and remove the nodes that will not return.", r.OnlyInCopy)
+	if r.OnlyInCopy += r.Unlisted; r.Unlisted > 0 {
+		r.problem("Packs that only the off-ring copy has, and that the catalog cannot take in yet: %d. Remove the nodes that will not return.", r.Unlisted)
+	}
+	if v.cold != nil {
+		r.problem("The off-ring copy has packs in cold storage, which cannot be read: %v.", v.cold)
 	}
 	return err
 }
@@ -75,11 +79,7 @@ func (v *survey) countPacks(ctx context.Context, packs []*catalog.Pack, r *Repor
 		if r.Packs++; have[p.Encode] >= p.Geometry.K {
 			continue
 		}
-		if !v.hasCopy() {
-			lose(p)
-		} else if r.OnlyInCopy >= page && v.state.Backup.Sub(p.SealedAt).Abs() > recentSeal {
-			r.OnlyInCopy++ // a later count looks at those that have not come back
-		} else if copied, err := v.cfg.Copier.HasPack(ctx, p); err != nil {
+		if copied, err := v.isCopied(ctx, p, r.OnlyInCopy); err != nil {
 			return err
 		} else if copied {
 			r.OnlyInCopy++
@@ -88,6 +88,22 @@ func (v *survey) countPacks(ctx context.Context, packs []*catalog.Pack, r *Repor
 		}
 	}
 	return nil
+}
+
+// isCopied reports whether the off-ring copy has a pack. found counts those that it had so far. The
+// first ones are a random sample that shows a cold or vanished copy. One listing covers the rest.
+func (v *survey) isCopied(ctx context.Context, p *catalog.Pack, found int) (has bool, err error) {
+	if found >= copySample && v.copied == nil {
+		v.copied, err = v.cfg.Copier.WholePacks(ctx)
+	}
+	if has = found >= copySample && v.copied[p.ID]; has || err != nil {
+		return has, err
+	}
+	if has, err = v.cfg.Copier.HasPack(ctx, p); errors.Is(err, bucket.ErrCold) {
+		v.cold = err
+		return true, nil
+	}
+	return has, err
 }
 
 func (v *survey) countUnsealed(ctx context.Context, study string, lost map[string]bool) error {

@@ -41,15 +41,17 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 	for _, p := range packs {
 		taken, err := v.reinstateOne(ctx, p, given[p.study], unsearched)
 		switch {
-		case taken || errors.Is(err, errAbsent):
+		case taken:
 			r.OnlyInCopy++
+		case errors.Is(err, errAbsent):
+			r.Unlisted++
 		case errors.Is(err, seal.ErrOtherVersions):
 			if len(unfit) == 0 || p.sealed.Before(firstUnfit) {
 				firstUnfit = p.sealed
 			}
 			unfit[p.study] = true
 		case err != nil: // it may pass, so not even --force gives up the pack
-			r.OnlyInCopy++
+			r.Unlisted++
 			unread[p.study], failure = true, cmp.Or(failure, err)
 		}
 		if !taken {
@@ -58,8 +60,8 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 	}
 	if len(unread) > 0 {
 		r.problem("Studies whose rewritten pack is lost: %d. The off-ring copy may have their earlier packs, but these cannot be read now. "+
-			"The restore keeps trying; check the copy with osteon copy. If the files stay damaged, wait until all other packs are back. "+
-			"Then restart the nodes without copy.to, which gives up these studies. The first failure: %v.", len(unread), failure)
+			"The restore keeps trying; check the copy with osteon copy. If the files stay damaged, restart the nodes without copy.to, "+
+			"end the restore with --force, and set copy.to again. That gives up these studies. The first failure: %v.", len(unread), failure)
 	}
 	if len(unfit) > 0 {
 		r.problem("Studies whose rewritten pack is lost, and whose earlier packs do not fit: %d. The rewrite left out deleted images or joined packs. "+

@@ -43,6 +43,8 @@ type Request struct {
 	From string
 	// At selects the last state before a time. Zero selects the newest.
 	At time.Time
+	// Rehearsal makes a ring that only reads the off-ring copy, and whose restore cannot end.
+	Rehearsal bool
 }
 
 // A Result describes the ring that InPlace has restored.
@@ -198,6 +200,11 @@ func (a *attempt) read(ctx context.Context, r *member.Revival) error {
 		r.Restoration = open
 		a.note("This backup continues an unfinished restore, whose state was of %s.", backup.Stamp(open.Backup))
 	}
+	if r.Restoration.Rehearsal && !a.Rehearsal {
+		return errors.Join(fmt.Errorf("%w: this backup is that of a rehearsal; add --rehearsal, or name an earlier generation after --in-place, "+
+			"or restore into an empty directory", config.ErrUsage), s.Close())
+	}
+	r.Restoration.Rehearsal = a.Rehearsal
 	if !a.At.IsZero() && a.At.Before(b.At()) {
 		defer s.Close()
 		if b, err = a.rewind(ctx, r); err != nil {

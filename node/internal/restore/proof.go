@@ -142,11 +142,19 @@ func (s *Service) try(ctx context.Context, offRing bool, studies int) ([]setting
 		return s.sample(ctx, restored.Catalog, studies, &t)
 	})
 	if t.Seconds = s.env.Now().Sub(began).Seconds(); err != nil {
-		t.Failure = fmt.Sprintf("%.*s", failureRunesMax, err)
+		t.Failure = shorten(err.Error())
 	} else if t.Index == 0 {
 		return nil, nil
 	}
 	return []setting.Trial{t}, ctx.Err()
+}
+
+// shorten cuts the middle out of a long failure, because its end has the last cause.
+func shorten(failure string) string {
+	if r := []rune(failure); len(r) > failureRunesMax {
+		return string(r[:failureRunesMax/3]) + " ... " + string(r[len(r)-failureRunesMax*3/5:])
+	}
+	return failure
 }
 
 // sample reads random studies through a restored catalog. It takes one from each stretch of the packs.

@@ -32,6 +32,8 @@ const (
 	reportWait = 20 * time.Second
 	// lostShown bounds the studies that a report names.
 	lostShown = 1000
+	// lastSourceEdition shows that every node reads the off-ring copy after a restore too.
+	lastSourceEdition = 7
 )
 
 // Config is what a Service needs.
@@ -98,6 +100,10 @@ type Report struct {
 	Packs   int       `json:"packs"`
 	// OnlyInCopy counts the packs that have yet to come back from the off-ring copy.
 	OnlyInCopy int `json:"only_in_copy"`
+	// Unlisted counts those of them that the catalog cannot take in yet. The restore waits for these.
+	Unlisted int `json:"unlisted,omitempty"`
+	// Rehearsal is set for a restore that cannot end.
+	Rehearsal bool `json:"rehearsal,omitempty"`
 	// Unreadable counts the studies that cannot be read whole. Lost names the first thousand.
 	Unreadable int      `json:"unreadable"`
 	Lost       []string `json:"lost"`
@@ -131,7 +137,7 @@ func (s *Service) report(ctx context.Context) (r Report, err error) {
 			r = last.Report
 		}
 		r.Restoring, r.Began, r.Backup, r.Back, r.Absent = err == nil, state.Began, state.Backup, nodes.names(true), nodes.names(false)
-		if status.IsNotFound(err) {
+		if r.Rehearsal = state.Rehearsal; status.IsNotFound(err) {
 			return r, nil
 		}
 
@@ -154,14 +160,19 @@ func (s *Service) Finish(ctx context.Context, by catalog.Principal, force bool) 
 	switch {
 	case err != nil || !r.Restoring:
 		return r, err
+	case setting.Rehearsing(s.cat):
+		return r, fmt.Errorf("%w: a rehearsal cannot end, because it would write to the real ring's off-ring copy; stop its nodes", status.ErrConflict)
 	case r.Counted.IsZero():
 		return r, fmt.Errorf("%w: the survey of the disks is still running; follow it with osteon restore status", status.ErrConflict)
 	case r.Failure != "":
 		return r, fmt.Errorf("%w: %s Ending the restore now could give up sound studies. Remove the cause, and repeat the command. "+
 			"Stop a node that cannot be surveyed. If the off-ring copy is gone for good, restart the nodes without copy.to", status.ErrConflict, r.Failure)
-	case r.OnlyInCopy > 0:
-		return r, fmt.Errorf("%w: only the off-ring copy has %d packs, and they would become unreadable; follow their return with osteon copy; "+
-			"to give them up, restart the nodes without copy.to", status.ErrConflict, r.OnlyInCopy)
+	case r.Unlisted > 0:
+		return r, fmt.Errorf("%w: only the off-ring copy has %d packs, and the catalog cannot take them in yet; see osteon restore status; "+
+			"to give them up, restart the nodes without copy.to", status.ErrConflict, r.Unlisted)
+	case r.OnlyInCopy > 0 && !force && !s.cat.Reached(lastSourceEdition):
+		return r, fmt.Errorf("%w: only the off-ring copy has %d packs, which nodes of earlier releases read only during a restore; "+
+			"wait for the download, or add --force if every node runs this release", status.ErrConflict, r.OnlyInCopy)
 	case len(r.Problems) > 0 && !force:
 		return r, fmt.Errorf("%w: %s See osteon restore status. If you accept that, add --force", status.ErrConflict, strings.Join(r.Problems, " "))
 	case len(r.Absent) > 0 && !force:

@@ -35,7 +35,10 @@ type survey struct {
 	settled map[place.EncodeID]bool
 	// earlier holds the rows of the replaced packs that were looked up, and nil if none can be had.
 	earlier map[place.EncodeID]*catalog.Pack
-	rest    time.Time // until which nothing is counted again
+	// copied holds the packs that one listing has found in the off-ring copy.
+	copied map[place.PackID]bool
+	cold   error     // why the count could not read a pack in the copy
+	rest   time.Time // until which nothing is counted again
 }
 
 // findings are a report, and the nodes that it is true for.
@@ -71,7 +74,7 @@ func (s *Service) step(ctx context.Context) error {
 	}
 	v.nodes = s.roll(ctx)
 	began := s.env.Now()
-	if last := s.last.Load(); last != nil && last.nodes == v.nodes.String() && !s.asked.Load() && (began.Before(v.rest) || len(last.Problems) == 0) {
+	if last := s.last.Load(); last != nil && last.nodes == v.nodes.String() && !s.asked.Load() && (began.Before(v.rest) || len(last.Problems)+last.OnlyInCopy == 0) {
 		return nil
 	}
 	s.asked.Store(false)
@@ -147,7 +150,7 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 	}
 	keep := func(encode place.EncodeID, err error) { // from --force, if a later read of the copy may succeed
 		if errors.Is(err, errCopyUnread) || err != nil && v.nodes.decodesWithCopy(v.strays[encode]) && !errors.Is(err, erasure.ErrPackCorrupt) {
-			r.OnlyInCopy++
+			r.Unlisted++
 		}
 	}
 	for encode, shards := range v.strays {
