@@ -17,7 +17,7 @@ func (c *Copier) putKeys(ctx context.Context) error {
 	}
 	now, intact := c.cfg.Now(), true
 	for _, m := range c.cfg.Ring.Nodes() {
-		if m.Data && !m.Live {
+		if m.Data && !m.Live && !m.Vacant {
 			c.splitAt = now
 		}
 	}

@@ -25,7 +25,7 @@ func (r *Repairer) hasCopy(ctx context.Context) bool {
 func (v *ringView) mayReturn(placement place.Placement) (shards int) {
 	for _, slot := range placement {
 		n, listed := v.by[slot.Node]
-		if listed && (v.isAwaited(slot) || !n.Live && !v.lost[slot.Disk]) {
+		if listed && !n.Vacant && (v.isAwaited(slot) || !n.Live && !v.lost[slot.Disk]) {
 			shards++
 		}
 	}
@@ -41,7 +41,7 @@ func needsCopy(err error) bool {
 // tooFew while the return of nodes or disks would be enough, so an outage starts no download.
 func (r *Repairer) fromCopy(ctx context.Context, spec erasure.RebuildSpec, tooFew error) error {
 	v := r.view()
-	isDown := func(s place.Slot) bool { n, listed := v.by[s.Node]; return listed && !n.Live }
+	isDown := func(s place.Slot) bool { n, listed := v.by[s.Node]; return listed && !n.Live && !n.Vacant }
 	if errors.Is(tooFew, link.ErrUnreachable) && !slices.ContainsFunc(spec.Pack.Placement, isDown) {
 		return tooFew // only the link to a holder is broken
 	}

@@ -36,7 +36,7 @@ type Shortfall struct {
 
 // Shortfall returns the progress with missing shards.
 func (p *Scrubber) Shortfall() Shortfall {
-	anyDown := slices.ContainsFunc(p.cfg.Ring.Nodes(), func(n place.Node) bool { return !n.Live })
+	anyDown := slices.ContainsFunc(p.cfg.Ring.Nodes(), func(n place.Node) bool { return !n.Live && !n.Vacant })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.shortfall

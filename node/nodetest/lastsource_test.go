@@ -17,6 +17,7 @@ import (
 	"osteon/node"
 	"osteon/node/config"
 	"osteon/node/health"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -100,6 +101,17 @@ func TestTheCopyIsTheLastSource(t *testing.T) {
 		s.loseShards("a1", "b1")
 		s.wantAllReadable(s.objects)
 		s.awaitShards()
+	})
+}
+
+func TestRepairDoesNotWaitForAReplacedNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCopiedRing(t, 664)
+		s.loseAndNotice("c1")
+		sure(s.change("a1", "c1", "replace", safety.DutyRequest{}))
+		s.loseShards("a1")
+		s.ring.Await("a1 has its shard", func() bool { return len(s.filesIn("a1", "/osteon/shards")) > 0 })
 	})
 }
 

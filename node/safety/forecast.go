@@ -38,7 +38,7 @@ type Room struct {
 
 // model describes the ring with the given nodes.
 func (as *Assessor) model(ctx context.Context, nodes []place.Node) (m room.Model, err error) {
-	m = room.Model{Nodes: slices.Clone(nodes), Want: as.policy.Wanted(nodes)}
+	m = room.Model{Nodes: slices.Clone(nodes), Want: as.policy.Wanted(as.topo.Places())}
 	for _, rule := range as.policy.Rules() {
 		m.Want = room.Strongest(nodes, m.Want, rule.Survive)
 	}
@@ -147,7 +147,7 @@ func (as *Assessor) watchOutlook(ctx context.Context) {
 		for _, n := range nodes {
 			next.Growth[n.Site] += growth[n.ID]
 		}
-		if m.Age >= intakeKnown && !hasLentRoom(DataNodes(nodes), m.Packs) {
+		if m.Age >= intakeKnown && !hasLentRoom(DataNodes(as.topo.Places()), m.Packs) {
 			next.Advice = as.adviseOnRoom(ctx, m, next.Advice != nil)
 		}
 		seen, at = nodes, as.env.Now()
