@@ -110,7 +110,7 @@ func TestRestoreFromLockedCopy(t *testing.T) {
 	c.check(readAll())
 	c.wantRequests("GET lock=false", 3)
 	c.ahead.Add(int64(48 * time.Hour))
-	c.check(copier.Copy(ctx), copier.Check(ctx), copier.CopyBack(ctx))
+	c.check(copier.Copy(ctx), copier.Check(ctx), copyBack(copier, ctx))
 	if s, _ := copier.Status(); s.Foreign != 2 || s.Missing+s.Waiting+s.Back.Left != 0 || !s.Restoring || len(m.shardFiles()) != 4 {
 		t.Errorf("%+v, %d shards; want all four, and only the two true alarms", s, len(m.shardFiles()))
 	}
@@ -120,7 +120,7 @@ func TestRestoreFromLockedCopy(t *testing.T) {
 		t.Errorf("the copy has %v, and had %v", after, before)
 	}
 	c.round(0)
-	c.check(readAll(), c.restoredCopier().CopyBack(ctx))
+	c.check(readAll(), copyBack(c.restoredCopier(), ctx))
 	c.wantRequests("GET lock=false", 0)
 
 	c.do(setting.Restoring.Remove())

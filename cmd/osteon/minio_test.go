@@ -62,6 +62,7 @@ func startMinIO(t *testing.T) *minioBucket {
 		}
 	}
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // an idle connection would outlive a synctest bubble
 		switch isLock := r.URL.Query().Has("retention"); {
