@@ -550,7 +550,7 @@ func (p *Scrubber) due() (keys []shardOf) {
 // mend mends a listed shard, unless the catalog no longer wants it here.
 func (p *Scrubber) mend(ctx context.Context, key shardOf) error {
 	pack, err := p.wanted(ctx, key)
-	if pack == nil || err != nil || p.awaitsTurn(pack, key.index) {
+	if pack == nil || err != nil || p.awaitsTurn(ctx, pack, key.index) {
 		return err
 	}
 	_, err = p.Verify(ctx, pack, key.index, nil)

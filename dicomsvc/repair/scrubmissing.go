@@ -51,6 +51,7 @@ func (p *Scrubber) Shortfall() Shortfall {
 }
 
 // findMissing adds the missing shards of a part to p.missing, and returns how many packs it has.
+// During a restore it also opens each file, which ransomware may have overwritten.
 func (p *Scrubber) findMissing(ctx context.Context, part int) (packs int, err error) {
 	if part == 0 {
 		p.missing, p.stranded = nil, 0
@@ -72,7 +73,7 @@ func (p *Scrubber) findMissing(ctx context.Context, part int) (packs int, err er
 				}
 				if has, err := p.store.HasShard(slot.Disk, pack.Encode, i); err != nil {
 					p.put(ctx, shardOf{pack.ID, i}, err)
-				} else if !has {
+				} else if !has || restored != nil && !p.store.Reaches(ctx, retrieve.ShardsOf(pack), i) {
 					p.missing = append(p.missing, missingShard{pack.ID, p.studyDay(ctx, pack), uint16(i), uint8(min(1, i/pack.Geometry.K))})
 				}
 			}
@@ -145,7 +146,7 @@ func (p *Scrubber) rebuildOne(ctx context.Context, key shardOf) {
 
 // awaitsTurn reports whether a parity shard is left to rebuildMissing. Other nodes report it as
 // damaged when they try to rebuild the pack's data shards.
-func (p *Scrubber) awaitsTurn(pack *catalog.Pack, i int) bool {
+func (p *Scrubber) awaitsTurn(ctx context.Context, pack *catalog.Pack, i int) bool {
 	p.mu.Lock()
 	d := p.damaged[shardOf{pack.ID, i}]
 	untried := d != nil && d.tries == 0
@@ -153,8 +154,7 @@ func (p *Scrubber) awaitsTurn(pack *catalog.Pack, i int) bool {
 	if !p.cfg.HasCopy || !untried || i < pack.Geometry.K || p.queued.Load() == 0 {
 		return false
 	}
-	has, err := p.store.HasShard(pack.Placement[i].Disk, pack.Encode, i)
-	return err == nil && !has
+	return !p.store.Reaches(ctx, retrieve.ShardsOf(pack), i)
 }
 
 // workInRestore only rebuilds, because the catalog may not know every file yet. It looks often,
