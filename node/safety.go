@@ -42,6 +42,7 @@ func (n *Node) openSafety() {
 			journal := n.archive.Store().Journal().Stats()
 			return demand, journal.Bytes - journal.HotBytes, err
 		},
+		Missing:      func() int { return n.archive.Scrubber().Shortfall().Left },
 		RepairLimit:  n.cfg.Repair.Rate,
 		RepairRate:   func() float64 { return n.archive.Repairer().Status().Rate },
 		Unrepairable: func(p *catalog.Pack) bool { return n.archive.Scrubber().IsUnrepairable(p) },

@@ -174,6 +174,9 @@ func TestARestoreEndsBeforeTheDownload(t *testing.T) {
 		s.ring.must(s.finishRestore(false))
 		s.wantReadable("a1", kept)
 		s.awaitConcern("copy", health.HealthWarn, "2 shards")
+		if advice := sure(a.Node().Assessor().Survive(t.Context(), 0)).Advice; len(advice) != 1 || !strings.Contains(advice[0].Found, "yet to rebuild") {
+			t.Errorf("survive says %q, want the missing shards", advice)
+		}
 
 		committed := func(o *object) *atomic.Bool {
 			var done atomic.Bool

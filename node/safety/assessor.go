@@ -24,6 +24,8 @@ type AssessorConfig struct {
 	Wanted func(ctx context.Context, study string) (place.Survive, error)
 	// RepairRate returns the bytes a second at which this node has rebuilt shards, or 0.
 	RepairRate func() float64
+	// Missing counts the shards that this node has yet to rebuild in place. It may be nil.
+	Missing func() int
 	// RepairLimit is the setting repair.rate. Default: 16 MiB.
 	RepairLimit int64
 	// Intake returns what the ring receives, and the unsealed bytes in this node's journal. It may be nil.
@@ -47,6 +49,7 @@ type Assessor struct {
 	repairRate   func() float64
 	unrepairable func(*catalog.Pack) bool
 	damaged      func() []place.PackID
+	missing      func() int
 	repairLimit  int64
 	intake       func(context.Context) (room.Demand, int64, error)
 	outlook      atomic.Pointer[Outlook]
@@ -61,7 +64,7 @@ func NewAssessor(cfg AssessorConfig) *Assessor {
 	as := &Assessor{
 		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack, damaged: cfg.Damaged, reserve: cfg.Reserve,
 		versions: cfg.Versions, wantedOf: cfg.Wanted, repairRate: cfg.RepairRate, unrepairable: cfg.Unrepairable,
-		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake,
+		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake, missing: cfg.Missing,
 	}
 	if as.reserve == nil {
 		as.reserve = func(context.Context, []place.Node) room.Reserve { return nil }

@@ -171,6 +171,9 @@ func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost
 		unsealed = 0 // sealing would not help
 	}
 	r.First = advise(&r, unsealed)
+	if a := as.shortfall(); a != nil {
+		r.First = append(r.First, "wait, because "+a.Found)
+	}
 	if r.Room != nil && !as.cat.Reached(catalog.EditionTime) {
 		r.First = append(r.First, "finish the upgrade, because a node of an earlier release keeps no room for new images")
 	}
