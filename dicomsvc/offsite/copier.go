@@ -98,7 +98,7 @@ type Status struct {
 type BackStatus struct {
 	// Looked is when the node last counted. It is zero until the first count.
 	Looked time.Time `json:"looked,omitzero"`
-	// Left counts the shards that this node has yet to rebuild, from the ring or from the copy.
+	// Left counts the packs whose shards this node has yet to rebuild, from the ring or from the copy.
 	// Failed counts those of them whose last attempt failed.
 	Left   int `json:"left"`
 	Failed int `json:"failed"`

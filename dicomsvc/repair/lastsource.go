@@ -41,7 +41,7 @@ func needsCopy(err error) bool {
 // tooFew while the return of nodes or disks would be enough, so an outage starts no download.
 func (r *Repairer) fromCopy(ctx context.Context, spec erasure.RebuildSpec, tooFew error) error {
 	v := r.view()
-	isDown := func(s place.Slot) bool { n, listed := v.by[s.Node]; return listed && !n.Live && !n.Vacant }
+	isDown := func(s place.Slot) bool { return !v.live(s.Node) }
 	if errors.Is(tooFew, link.ErrUnreachable) && !slices.ContainsFunc(spec.Pack.Placement, isDown) {
 		return tooFew // only the link to a holder is broken
 	}

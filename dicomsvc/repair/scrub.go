@@ -94,7 +94,7 @@ type Scrubber struct {
 	missing   []missingShard // found by that comparison
 	backoff   time.Duration  // see rebuildMissing
 	stranded  int            // packs; see Shortfall
-	queued    atomic.Int64   // missing shards that have not had their turn
+	queued    atomic.Int64   // packs whose missing shards have not had their turn
 
 	pacing     chan struct{} // holds a token while a reader uses pace
 	rebuilding chan struct{} // holds a token for each shard that is being rebuilt

@@ -22,13 +22,14 @@ type missingShard struct {
 	day    int32 // of the study, since 1970
 	index  uint16
 	parity uint8 // 0 or 1
+	last   uint8 // 1 for the last missing shard of its pack
 }
 
-// A Shortfall counts the shards that a node has yet to rebuild in place.
+// A Shortfall counts the packs whose shards a node has yet to rebuild in place.
 type Shortfall struct {
 	// Looked is when the node last counted. It is zero until the first count.
 	Looked time.Time
-	// Left counts the missing and damaged shards. Failed counts those whose last attempt failed.
+	// Left counts the packs with a missing or damaged shard, and Failed those whose last attempt failed.
 	Left, Failed int
 	// Stranded counts the packs with too few places on live nodes. Only a restore counts them.
 	Stranded int
@@ -43,9 +44,13 @@ func (p *Scrubber) Shortfall() Shortfall {
 	if !anyDown { // the count is as old as the download
 		s.Stranded = 0
 	}
-	for _, d := range p.damaged {
-		s.Failed += min(1, d.tries)
+	failed := map[place.PackID]bool{}
+	for key, d := range p.damaged {
+		if d.tries > 0 {
+			failed[key.pack] = true
+		}
 	}
+	s.Failed += len(failed)
 	s.Left = int(p.queued.Load()) + s.Failed
 	return s
 }
@@ -55,8 +60,8 @@ func (p *Scrubber) Shortfall() Shortfall {
 func (p *Scrubber) findMissing(ctx context.Context, part int) (packs int, err error) {
 	if part == 0 {
 		p.missing, p.stranded = nil, 0
+		p.queued.Store(0)
 	}
-	defer func() { p.queued.Store(int64(len(p.missing))) }()
 	var restored *ringView
 	if p.cfg.HasCopy && p.cfg.Ring.Restoring() {
 		restored = new(p.repairer.view())
@@ -74,8 +79,12 @@ func (p *Scrubber) findMissing(ctx context.Context, part int) (packs int, err er
 				if has, err := p.store.HasShard(slot.Disk, pack.Encode, i); err != nil {
 					p.put(ctx, shardOf{pack.ID, i}, err)
 				} else if !has || restored != nil && !p.store.Reaches(ctx, retrieve.ShardsOf(pack), i) {
-					p.missing = append(p.missing, missingShard{pack.ID, p.studyDay(ctx, pack), uint16(i), uint8(min(1, i/pack.Geometry.K))})
+					p.missing = append(p.missing, missingShard{pack.ID, p.studyDay(ctx, pack), uint16(i), uint8(min(1, i/pack.Geometry.K)), 0})
 				}
+			}
+			if n := len(p.missing) - 1; n >= 0 && p.missing[n].pack == pack.ID && p.missing[n].last == 0 {
+				p.missing[n].last = 1
+				p.queued.Add(1)
 			}
 		}
 		return ctx.Err()
@@ -113,7 +122,7 @@ func (p *Scrubber) rebuildMissing(ctx context.Context) (overflowed bool) {
 	workers.SetLimit(repairsAtOnce)
 	for i := 0; i < len(p.missing) && ctx.Err() == nil; i++ {
 		workers.Go(func() error { // ends with its shard or ctx
-			defer p.queued.Add(-1)
+			defer p.queued.Add(-int64(p.missing[i].last))
 			p.rebuildOne(ctx, shardOf{p.missing[i].pack, int(p.missing[i].index)})
 			return nil
 		})

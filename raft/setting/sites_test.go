@@ -20,3 +20,9 @@ func TestStoredBytesOfTheMajorityAndTheFloor(t *testing.T) {
 func TestStoredBytesOfAVacancy(t *testing.T) {
 	stores(t, Vacancies.Key("id"), Vacancy{Version: 1, Joined: 2}, "site/vacancy/id", `{"version":1,"joined":2}`)
 }
+
+func TestStoredBytesOfARehearsal(t *testing.T) {
+	const never = `"0001-01-01T00:00:00Z"`
+	stores(t, LastRestore, Restoration{Version: 1, Rehearsal: true}, "backup/restored",
+		`{"version":1,"began":`+never+`,"backup":`+never+`,"epoch":0,"index":0,"first":0,"newest":`+never+`,"rehearsal":true}`)
+}
