@@ -316,14 +316,31 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 	return s.sentAgainWhole(ctx, plan, lost)
 }
 
-// withinReserve returns r, or nil if its pack is larger than the old ones and needs the reserve.
+// withinReserve returns r, or nil if its pack needs the reserve of a node. A reseal that saves space
+// may use the reserve, and so may a node that gives up as much as it gets.
 func (s *Sealer) withinReserve(ctx context.Context, r *renewal, old []catalog.StudyPack, nodes []place.Node) *renewal {
-	if !slices.ContainsFunc(old, func(p catalog.StudyPack) bool {
-		return slices.Contains(r.packs, p.ID) && p.Geometry.Overhead() < r.plan.Geometry.Overhead()
-	}) {
+	var shard int64
+	saves, freed := r.lazy, map[place.NodeID]int64{}
+	for _, p := range old {
+		if !slices.Contains(r.packs, p.ID) {
+			continue
+		}
+		saves = saves && p.Geometry.Overhead() >= r.plan.Geometry.Overhead()
+		shard += p.StreamBytes / int64(r.plan.Geometry.K)
+		for _, slot := range p.Placement {
+			freed[slot.Node] += p.StreamBytes / int64(p.Geometry.K)
+		}
+	}
+	if saves {
 		return r
 	}
-	if r.reserve = s.cfg.Ring.Reserve(ctx, nodes); !r.reserve.Fits(nodes, r.plan) {
+	r.reserve = s.cfg.Ring.Reserve(ctx, nodes)
+	for id := range r.reserve {
+		if r.reserve[id] += shard - freed[id]; shard <= freed[id] {
+			r.reserve[id] = 0
+		}
+	}
+	if !r.reserve.Fits(nodes, r.plan) {
 		return nil
 	}
 	return r

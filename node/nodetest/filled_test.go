@@ -153,6 +153,29 @@ func TestNoRebuildWithoutGain(t *testing.T) {
 	})
 }
 
+// Repair puts both copies at site b, because a1 is short of room. A reseal would bring one back.
+func TestResealOfEqualSizeLeavesTheReserve(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 66, 2, 2, func(cfg *config.Config) {
+			cfg.Survive, cfg.Repair.Grace = place.SurviveSite, config.Duration(20*time.Second)
+			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 32<<10, 0
+		})
+		for range 30 {
+			s.scan("b1", 150_000)
+		}
+		a := s.node("a1")
+		a.shrink(82)
+		time.Sleep(20 * time.Second)
+		before := a.shardBytes()
+		s.node("a2").PowerCut(1)
+		if time.Sleep(time.Minute); a.shardBytes() != before {
+			t.Errorf("background work took %d bytes of the reserve", a.shardBytes()-before)
+		}
+		s.scan("a1", 20_000)
+	})
+}
+
 func TestShardsLeaveTheJournalItsRoom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
