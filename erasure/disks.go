@@ -195,12 +195,12 @@ type space struct {
 }
 
 // room returns journal.ErrFull when the disk has less than its reserve free, which seals, the catalog and
-// the log need. The answer is a second old at most.
+// the log need. A nil answer is a second old at most. An error is fresh, because eviction may end it.
 func (d *disk) room(now time.Time) error {
 	d.space.mu.Lock()
 	defer d.space.mu.Unlock()
-	if age := now.Sub(d.space.asked); age >= 0 && age < freeAskEvery && !d.space.asked.IsZero() {
-		return d.space.err
+	if age := now.Sub(d.space.asked); age >= 0 && age < freeAskEvery && !d.space.asked.IsZero() && d.space.err == nil {
+		return nil
 	}
 	d.space.asked, d.space.err = now, nil
 	free, total, err := d.free()
