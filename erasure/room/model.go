@@ -104,7 +104,7 @@ func (m Model) fill(most float64) (sealed float64) {
 // part. It is infinite if their space is unknown.
 func (m Model) Storable(hasQuorum bool) float64 {
 	if m = m.clone(); hasQuorum {
-		m.repair(func(loss, place.Placement) {})
+		m.repairAtWorst()
 	}
 	// Images that stay in the journals fill the first disks, and one node may receive them all.
 	sites, journal := map[place.SiteID]bool{}, math.Inf(1)
@@ -211,6 +211,24 @@ func (m Model) repair(done func(l loss, after place.Placement)) {
 			m.add(to.Node, bytes)
 		}
 		done(l, after)
+	}
+}
+
+// repairAtWorst is repair for a forecast of room. If some shards find no room, chance decides which
+// nodes fill up first. So each node also counts as taking those, down to its reserve.
+func (m Model) repairAtWorst() {
+	reserve, roomy := m.Reserve(m.Nodes, m.Want), m.clone()
+	for i := range roomy.Nodes {
+		roomy.Nodes[i].Free = 0
+	}
+	roomy.repair(func(loss, place.Placement) {})
+	m.repair(func(loss, place.Placement) {})
+	var waiting int64
+	for _, n := range m.Nodes {
+		waiting += roomy.Held[n.Disk] - m.Held[n.Disk]
+	}
+	for _, n := range m.Nodes {
+		m.add(n.ID, float64(max(0, min(waiting, n.Free-reserve[n.ID]))))
 	}
 }
 

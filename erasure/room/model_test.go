@@ -31,6 +31,11 @@ func firstNode(n place.Node) bool { return n.ID[0] == 1 }
 func TestStorableWithoutASite(t *testing.T) {
 	draining, smallFirst := ringOf(4, 1, "site", 100, 800), ringOf(2, 2, "site", 750, 200)
 	draining.Nodes[3].Draining, draining.Nodes[3].Cordoned = true, true
+	uneven := ringOf(3, 2, "site", 375, 100) // a pack of 4+2 gains only if two nodes take a shard
+	uneven.Nodes[1].Free, uneven.Nodes[2].Free, uneven.Nodes[4].Free = 400*tb, 30*tb, place.NoRoom
+	if got := uneven.Without(siteA).Storable(true) / tb; got > 16 {
+		t.Errorf("room for %.1f TB, although repair may fill the emptiest node first", got)
+	}
 	for i, n := range smallFirst.Nodes {
 		smallFirst.Nodes[i].Disks = []place.Disk{{ID: n.Disk, Free: 2 * tb}}
 	}
