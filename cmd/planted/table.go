@@ -19,7 +19,7 @@ var table = []row{
 	{plant.DamageTakenForTear, "erasure/journal", "^TestFlips$"},
 	{plant.PartnerNotAwaited, "erasure", "^TestAppend$"},
 	{plant.SpoolNotMarked, "erasure", "^TestAppend$"},
-	{plant.RepairTakesReserve, "node/nodetest", "^TestOutageSim$"},
+	{plant.RepairTakesReserve, "node/nodetest", "^TestSiteDownWithFilledDisks$"},
 	{plant.FullDiskIgnored, "dicomsvc", "^TestFullDiskRefusesBeforeBytesAreTaken$"},
 	{plant.ShardNotSynced, "erasure/shard", "^TestCrash$"},
 	{plant.ShardNameNotSynced, "erasure/shard", "^TestCrash$"},
