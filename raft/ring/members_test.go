@@ -67,9 +67,11 @@ func TestF33RemovedComesBack(t *testing.T) {
 		if err := leader.ring.Remove(t.Context(), gone.id); err != nil {
 			t.Fatal(err)
 		}
-		propose(t, leader, "x")
+		propose(t, leader, "missed")
 		term := leader.ring.Term()
 		gone.mustOpen(t)
+		time.Sleep(time.Minute) // hashicorp/raft makes a last attempt, which may carry newer entries
+		propose(t, leader, "x")
 		time.Sleep(time.Minute)
 		if leader.ring.Term() != term || !leader.ring.IsLeader() {
 			t.Errorf("term went from %d to %d", term, leader.ring.Term())
