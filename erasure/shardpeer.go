@@ -69,8 +69,9 @@ func (s *Store) newLocalSink(id place.DiskID, h shard.Header, generation uint64)
 	if err != nil {
 		return nil, err
 	}
-	if d.journal != nil && d.measure().ForShards() == place.NoRoom {
-		return nil, errNoRoom
+	allowed, err := s.allow(d)
+	if err != nil {
+		return nil, err
 	}
 	at := shardAddress{pack: h.Pack, encode: h.Encode, index: h.Index} // of any generation
 	if !s.make(at, true) {
@@ -89,7 +90,7 @@ func (s *Store) newLocalSink(id place.DiskID, h shard.Header, generation uint64)
 	if sink, err = d.begin(h, func() (ShardSink, error) { return LocalSink(d.fs, d.shards, h) }); err != nil {
 		return nil, err
 	}
-	return &madeSink{ShardSink: sink, store: s, at: at}, nil
+	return &madeSink{ShardSink: sink, store: s, at: at, allowed: allowed}, nil
 }
 
 // madeSink is the sink of a shard that is noted as being made until it ends.
@@ -98,6 +99,15 @@ type madeSink struct {
 	store *Store
 	at    shardAddress
 	over  bool
+
+	allowed *allowance
+}
+
+func (m *madeSink) WriteCell(ctx context.Context, cell []byte) error {
+	if err := m.allowed.take(int64(len(cell))); err != nil {
+		return err
+	}
+	return m.ShardSink.WriteCell(ctx, cell)
 }
 
 func (m *madeSink) Commit(ctx context.Context, streamBytes int64) (shard.Root, error) {

@@ -26,23 +26,66 @@ func (d *disk) measure() room.Disk {
 	return m
 }
 
+// vacate evicts hot copies until so many bytes are spare, and returns the space of the disk then.
+func (s *Store) vacate(d *disk, bytes int64) room.Disk {
+	m := d.measure()
+	if m.Hot == 0 || m.Spare() >= bytes {
+		return m
+	}
+	if err := s.journal.EvictTo(journal.Keep{Bytes: max(0, m.Hot+m.Spare()-bytes)}); err != nil {
+		s.cfg.Log.Warn("hot copies not evicted for a shard", "err", err)
+	}
+	return d.measure()
+}
+
 // claim sets room aside for a shard that is rebuilt on d, until the caller releases it. All disks
 // together must keep leave bytes. Shards that are under way count in full.
-func (d *disk) claim(bytes, leave int64, all []*disk) (release func(), _ error) {
+func (s *Store) claim(d *disk, bytes, leave int64) (release func(), _ error) {
 	claimed := d.claimed.Add(bytes)
 	release = func() { d.claimed.Add(-bytes) }
 	own := d.measure()
 	left := own.ForShards() - claimed
-	for _, o := range all {
+	for _, o := range s.all() {
 		if left < leave && o != d && !o.leaves.Load() && o.fault.Load() == nil {
 			left += max(0, o.measure().ForShards()-place.NoRoom-o.claimed.Load())
 		}
 	}
-	if own.Total > 0 && (own.Spare() < claimed || left < leave) {
+	if own.Total > 0 && (left < leave || own.Spare()+own.Hot < claimed || s.vacate(d, claimed).Spare() < claimed) {
 		release()
 		return nil, errNoRoom
 	}
 	return release, nil
+}
+
+// An allowance admits a new shard to a disk cell by cell, because its size is known only at its end.
+type allowance struct {
+	store       *Store
+	disk        *disk
+	wasOutgrown bool
+	left        int64 // bytes that may be written before the disk is measured again
+}
+
+// allowanceShare is the part of the spare room that one shard may use unmeasured. Others use it too.
+const allowanceShare = 256
+
+// allow begins a new shard. It refuses only a full first disk, so that no sealer sends in vain.
+func (s *Store) allow(d *disk) (*allowance, error) {
+	m := d.measure()
+	if m.IsFirst && m.ForShards() == place.NoRoom {
+		return nil, errNoRoom
+	}
+	return &allowance{s, d, m.IsOutgrown(), m.Spare() / allowanceShare}, nil
+}
+
+func (a *allowance) take(bytes int64) error {
+	if a.left -= bytes; a.left >= 0 {
+		return nil
+	}
+	m := a.store.vacate(a.disk, bytes)
+	if a.left = m.Spare() / allowanceShare; !m.Takes(bytes, a.wasOutgrown) {
+		return errNoRoom
+	}
+	return nil
 }
 
 // segmentBytes returns the configured size of a journal segment. The default shrinks on a small

@@ -14,8 +14,10 @@ import (
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
@@ -224,6 +226,8 @@ func (r *Repairer) run(ctx context.Context, job repairJob) {
 	r.retries.note(name, r.cfg.Now(), err)
 	switch {
 	case ctx.Err() != nil:
+	case errors.Is(err, journal.ErrFull): // the plan goes by the room that was announced some seconds ago
+		r.cfg.Log.Debug("shard waits for room", "pack", p.ID, "shard", job.index)
 	case err != nil:
 		r.failed.Add(1)
 		r.cfg.Log.Warn("shard rebuild failed; retrying", "pack", p.ID, "shard", job.index, "err", err)
@@ -251,7 +255,7 @@ func boostOf(p *packPlan) int64 {
 	case len(p.moves) > 0 && (p.urgent || p.margin <= 0) && p.away > 0:
 		return 0
 	case p.margin <= marginSoon && p.away > 0:
-		return 4
+		return room.UrgentBoost
 	}
 	return 1
 }

@@ -7,9 +7,9 @@ import (
 	"osteon/erasure/place"
 )
 
-// urgentBoost is the factor on repair.rate for a pack with at most one shard to spare. A pack with
+// UrgentBoost is the factor on repair.rate for a pack with at most one shard to spare. A pack with
 // none has no limit, but the forecast does not count on more.
-const urgentBoost = 4
+const UrgentBoost = 4
 
 // A Rebuild is the work that restores the redundancy of the shards that are out of reach.
 type Rebuild struct {
@@ -29,7 +29,7 @@ func (m Model) Rebuild() (r Rebuild) {
 		isWhole := l.survives(after).Meets(l.survives(l.Placement))
 		boost := 1.0
 		if l.Geometry.M-len(l.away) <= 1 {
-			boost = urgentBoost
+			boost = UrgentBoost
 		}
 		for _, i := range l.away {
 			to := after[i]

@@ -73,6 +73,17 @@ func (d Disk) ForShards() int64 {
 	return d.Spare() + d.Unsealed + d.Hot
 }
 
+// IsOutgrown reports whether unsealed images have used up the journal's room.
+func (d Disk) IsOutgrown() bool { return d.Spare()+d.Hot < 0 }
+
+// Takes reports whether so many more bytes of a new shard fit, without the eviction of hot copies.
+// The shard may borrow the room of unsealed images. It may stop the journal for a moment only if
+// that was outgrown when the shard began.
+func (d Disk) Takes(bytes int64, wasOutgrown bool) bool {
+	d.Free -= bytes
+	return d.Total <= 0 || d.Spare()+d.Unsealed+d.Hot >= 0 && (d.TakesImages() || wasOutgrown && d.Free >= d.Total/100)
+}
+
 // Demand is what a ring holds and receives.
 type Demand struct {
 	// PerDay is the bytes of new studies in a day, compressed and without parity.

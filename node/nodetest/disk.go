@@ -40,7 +40,7 @@ type Disk struct {
 	tree  *tree
 	usage vfs.DiskUsage
 	// measure replaces usage, if it is set.
-	measure atomic.Pointer[func() vfs.DiskUsage]
+	measure atomic.Pointer[func(path string) vfs.DiskUsage]
 	watch   func(op Op, name string) error
 	// opening is told the name of each file before it is opened for reading.
 	opening atomic.Pointer[func(name string)]

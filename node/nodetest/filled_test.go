@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -44,7 +46,7 @@ func (n *Node) shardBytes() int64 { return n.Disk.bytesIn("/osteon/shards") }
 // journal take room, because at this scale the databases would outweigh them.
 func (n *Node) shrink(percent int64) {
 	total := n.shardBytes() * 100 / percent
-	measure := func() vfs.DiskUsage {
+	measure := func(string) vfs.DiskUsage {
 		used := min(total, n.shardBytes()+n.Disk.bytesIn("/osteon/journal"))
 		return vfs.DiskUsage{TotalBytes: uint64(total), UsedBytes: uint64(used), AvailBytes: uint64(total - used)}
 	}
@@ -187,6 +189,63 @@ func TestShardsLeaveTheJournalItsRoom(t *testing.T) {
 		for range 40 { // their shards would take another tenth of a1's disk
 			s.wantReadable("b1", s.scan("a1", 25_000))
 			time.Sleep(time.Second)
+		}
+	})
+}
+
+// a1 has room for 2 % more shards, and the study's shard would take 11 %.
+func TestALargeShardLeavesTheJournalItsRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := filledRing(t, 1, place.SurviveSite)
+		a, b := s.node("a1"), s.node("b1").Node()
+		s.node("b1").shrink(20)
+		s.node("c1").shrink(20)
+		a.Stop() // so that its journal gets no copy
+		large := s.noise(1_200_000)
+		sure(putObject(t.Context(), b, large))
+		s.load.acked[large.version] = true
+		a.shrink(86)
+		before := a.shardBytes()
+		a.Start()
+		s.ring.AwaitReady()
+		s.ring.Await("b1 sees a1", func() bool { return b.Member().Topology().Live(s.idOf("a1")) })
+		s.ring.must(b.Archive().Sealer().SealNow(t.Context(), large.study))
+		if time.Sleep(time.Minute); a.shardBytes() > before+100_000 {
+			t.Errorf("a1 took %d bytes of shards", a.shardBytes()-before)
+		}
+		s.scan("a1", 20_000)
+		s.wantReadable("a1", large)
+	})
+}
+
+// Hot copies fill a1's disk, and each shard is larger than the space that they leave free.
+func TestHotCopiesGiveWayToALargeShard(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 66, 3, 1, func(cfg *config.Config) {
+			sealByHand(cfg)
+			cfg.Survive, cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = place.SurviveSite, 32<<10, 100<<20
+		})
+		a, b := s.node("a1"), s.node("b1").Node()
+		for range 20 {
+			s.scan("a1", 150_000)
+		}
+		a.Stop() // so that its journal gets no copy
+		large := s.noise(1_600_000)
+		sure(putObject(t.Context(), b, large))
+		a.shrink(30)
+		a.Start()
+		time.Sleep(20 * time.Second)
+		var wasFull atomic.Bool
+		a.Disk.Watch(func(Op, string) error {
+			u := (*a.Disk.measure.Load())("")
+			wasFull.CompareAndSwap(false, erasure.BelowReserve(int64(u.AvailBytes), int64(u.TotalBytes)))
+			return nil
+		})
+		s.ring.must(b.Archive().Sealer().SealNow(t.Context(), large.study))
+		if got := packOf(t, b, large.study).Geometry; got.K != 2 || wasFull.Load() {
+			t.Errorf("got %v, and a1 was full: %t; want a shard at a1, and room all the time", got, wasFull.Load())
 		}
 	})
 }

@@ -272,9 +272,9 @@ func (m *mount) PathBase(p string) string        { return path.Base(p) }
 func (m *mount) PathJoin(parts ...string) string { return path.Join(parts...) }
 func (m *mount) PathDir(p string) string         { return path.Dir(p) }
 func (m *mount) Unwrap() vfs.FS                  { return nil }
-func (m *mount) GetDiskUsage(string) (vfs.DiskUsage, error) {
+func (m *mount) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	if measure := m.disk.measure.Load(); measure != nil {
-		return (*measure)(), nil
+		return (*measure)(path), nil
 	}
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
