@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/seal"
+	"osteon/raft/catalog"
 )
 
 // This file wires the background services that look after stored data.
@@ -65,4 +66,8 @@ type lateCopier struct{ archive *Archive }
 
 func (l lateCopier) Answers(ctx context.Context) bool {
 	return l.archive.cfg.Copy.To != nil && l.archive.copier.Answers(ctx)
+}
+
+func (l lateCopier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
+	return l.archive.copier.HasPack(ctx, p)
 }

@@ -9,6 +9,9 @@ const (
 	// connection between sites. A node that stays silent is not asked again for silentFor.
 	probeTimeout = 500 * time.Millisecond
 	silentFor    = time.Second
+	// copyQuestionsMax bounds the packs that one search looks up in the off-ring copy, and copiedKept
+	// the packs that are remembered as being there.
+	copyQuestionsMax, copiedKept = 32, 1 << 16
 	// gossipWarmUp is how long after its start a node may not yet have heard of a live node.
 	gossipWarmUp = 15 * time.Second
 	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.

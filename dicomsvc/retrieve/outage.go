@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
+	"osteon/erasure/memo"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -34,6 +35,10 @@ type Outage struct {
 	pack   *catalog.Pack // the pack that was looked up last
 	// stalled is set once a question about a hot copy has timed out. No further one is asked.
 	stalled bool
+	// questions counts the packs that were looked up in the off-ring copy, and uncopied is the last
+	// one that it lacked.
+	questions int
+	uncopied  place.EncodeID
 }
 
 // Outage returns nil if every data node is up. It also returns nil while the node does not know
@@ -71,6 +76,38 @@ func (o *Outage) isUp(id place.NodeID) bool { return !slices.Contains(o.down, id
 // hasCopy reports whether sealed versions can be read from the off-ring copy.
 func (o *Outage) hasCopy(ctx context.Context) bool {
 	return o.source.cfg.Copy != nil && o.source.cfg.Copy.Answers(ctx)
+}
+
+// isCopied reports whether the off-ring copy can supply a pack. A search must not wait for a slow
+// copy, so the pack counts as there if the request has used up its questions.
+func (o *Outage) isCopied(ctx context.Context, p *catalog.Pack) bool {
+	if !o.hasCopy(ctx) || p.Encode == o.uncopied {
+		return false
+	}
+	src := o.source
+	if _, known := src.copied.Get(p.Encode); known || o.questions >= copyQuestionsMax {
+		return true
+	}
+	o.questions++
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	answer := make(chan bool, 1)
+	go func() { // ends with ctx, unless a share hangs; hasCopy is false soon after that
+		if has, _ := src.cfg.Copy.HasPack(ctx, p); ctx.Err() == nil { // a read would fail as well
+			answer <- has
+		}
+	}()
+	select {
+	case has := <-answer:
+		if !has {
+			o.uncopied = p.Encode
+			return false
+		}
+		src.copied.Add(memo.Limits{Bytes: copiedKept}, p.Encode, struct{}{}, 1)
+	case <-ctx.Done():
+		o.questions = copyQuestionsMax
+	}
+	return true
 }
 
 // Affects reports whether an instance of a study cannot be read. If series is not empty, only that
@@ -116,7 +153,7 @@ func (o *Outage) packsSuffice(ctx context.Context, r *catalog.Reader, uid string
 	packs, err := r.Packs(ctx, uid)
 	packed := 0
 	for i := range packs {
-		if !ShardsOf(&packs[i]).Decodable(o.isUp) && !o.hasCopy(ctx) {
+		if !ShardsOf(&packs[i]).Decodable(o.isUp) && !o.isCopied(ctx, &packs[i]) {
 			return false, err
 		}
 		packed += packs[i].Instances
@@ -156,7 +193,7 @@ func (o *Outage) isElsewhere(ctx context.Context, l catalog.Located) bool {
 	if l.State != catalog.VersionSealed {
 		return false
 	}
-	if o.stalled || o.hasCopy(ctx) {
+	if o.stalled || o.lookUp(ctx, l.Pack) && o.isCopied(ctx, o.pack) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

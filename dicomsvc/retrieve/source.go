@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
+	"osteon/erasure/memo"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/raft/catalog"
@@ -32,8 +33,11 @@ type SourceConfig struct {
 	// HashReads makes every whole read compute the SHA-256, also of a compressed copy.
 	HashReads bool
 	// Copy says whether the off-ring copy can stand in for nodes that are down. It may be nil.
-	Copy interface{ Answers(context.Context) bool }
-	Log  *slog.Logger
+	Copy interface {
+		Answers(context.Context) bool
+		HasPack(context.Context, *catalog.Pack) (bool, error)
+	}
+	Log *slog.Logger
 }
 
 // A Source reads stored instances and caches their headers. It checks no principal: it serves the
@@ -43,6 +47,9 @@ type Source struct {
 	manifests manifestCache
 	unsealed  unsealedHeaders
 	silent    sync.Map // the IDs of the down nodes that did not answer a recent probe
+
+	// copied holds the packs that a search has found in the off-ring copy.
+	copied memo.Cache[place.EncodeID, struct{}]
 
 	warmedUp chan struct{} // closed after gossipWarmUp
 }

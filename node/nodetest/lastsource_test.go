@@ -207,3 +207,60 @@ func TestARestoreEndsBeforeTheDownload(t *testing.T) {
 		}
 	})
 }
+
+func TestAStudyThatTheCopyLacksCountsAsUnavailable(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := newCopiedRing(t, 665), t.Context()
+		s.refuse("/shards/")
+		s.node("a1").Stop() // so that it gets no hot copy
+		s.load.next += 100  // past the UIDs of the first study
+		late := s.noise(300_000)
+		sure(putObject(ctx, s.node("b1").Node(), late))
+		s.node("a1").Start()
+		time.Sleep(20 * time.Second)
+		s.ring.must(s.node("b1").Node().Archive().Sealer().SealNow(ctx, late.study))
+		time.Sleep(time.Second)
+		a := s.node("a1").Node()
+		s.node("b1").Kill()
+		s.node("c1").Kill()
+		time.Sleep(time.Minute)
+		for o, want := range map[*object]bool{s.objects[0]: false, late: true} {
+			if got := sure(a.Archive().Source().Outage().Affects(ctx, a.Catalog().Reader, o.study, "")); got != want {
+				t.Errorf("study %s is unavailable: got %t, and a read says %q", o.study, got, s.readable("a1", o))
+			}
+		}
+	})
+}
+
+// A scanner sends a study again while its shard has yet to come back. The off-ring copy is no reason
+// to give up that journal copy.
+func TestJournalCopiesOutlastAnEarlyEndOfTheRestore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newDenseRing(t, 666, 1, withCopy)
+		a := s.node("a1")
+		key, o := a.BeginBackups(), s.scan("a1", 200_000)
+		s.awaitCopied(1)
+		time.Sleep(time.Minute)
+		a.Kill()
+		s.ring.must(a.Disk.Mount().RemoveAll("/osteon"))
+		path := s.filesIn("a1", "/shards")[0]
+		s.refuse("/osteon" + path[:strings.LastIndex(path, "/")])
+		a.RestoreInPlace(node.RestoreRequest{Identity: key})
+		sure(putObject(t.Context(), a.Node(), o))
+		isKept := func() bool {
+			time.Sleep(time.Minute)
+			return a.Node().Archive().Store().Journal().Stats().Objects > a.Node().Archive().Store().Journal().Stats().Released
+		}
+		if !isKept() {
+			t.Fatal("the journal gave up its copy during the restore")
+		}
+		s.ring.must(s.finishRestore(false))
+		if !isKept() {
+			t.Fatal("the journal gave up its copy before the shard was back")
+		}
+		s.refuse()
+		s.ring.Await("the shard replaces the journal's copy", func() bool { return !isKept() })
+	})
+}
