@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -184,4 +185,28 @@ func TestChaosUDPLostWithFilledDisks(t *testing.T) {
 	f.startMember(d)
 	f.awaitReady(d.testNode)
 	f.scan(1, d.testNode)
+}
+
+// The leader's file system takes no write for 30 seconds, as in a storage failover. The other nodes
+// refuse nothing, and the same process serves again afterwards.
+func TestChaosStorageFailover(t *testing.T) {
+	f := startFilledFleet(t, 1)
+	f.scan(6, f.nodes...)
+	f.fill()
+	f.row(t, 100, func(r *fault) {
+		n, at := f.leader(f.nodes), time.Now()
+		v, rest := f.volumes[slices.Index(f.nodes, n)], others(f.nodes, n)
+		r.load.expect(false, n)
+		v.command("fsfreeze", "--freeze", v.dir)
+		thaw := sync.OnceFunc(func() { v.command("fsfreeze", "--unfreeze", v.dir) })
+		defer thaw()
+		r.within("the ring decides without "+n.ID, r.decides(at, rest[0]), 2*oneWayMax, at)
+		time.Sleep(time.Until(at.Add(30 * time.Second)))
+		thaw()
+		f.awaitReady(n)
+		f.scan(3, f.nodes...)
+		f.awaitStatus(n, "has no failed disk and no damage", func(s health.Status) bool {
+			return !slices.ContainsFunc(s.Problems, func(p health.Problem) bool { return p.Health == health.HealthBad })
+		})
+	})
 }
