@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"time"
 
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/retrieve"
+	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/room"
 	"osteon/node/auth"
@@ -39,10 +41,11 @@ func (n *Node) openSafety() {
 		},
 		Intake: func(ctx context.Context) (room.Demand, int64, error) {
 			demand, err := n.archive.Ring().Demand(ctx)
-			journal := n.archive.Store().Journal().Stats()
-			return demand, journal.Bytes - journal.HotBytes, err
+			stats := n.archive.Store().Journal().Stats()
+			return demand, stats.Bytes - stats.HotBytes, err
 		},
 		Missing:      func() int { return n.archive.Scrubber().Shortfall().Left },
+		IsFull:       func() bool { return errors.Is(n.archive.Store().Ready(), journal.ErrFull) },
 		RepairLimit:  n.cfg.Repair.Rate,
 		RepairRate:   func() float64 { return n.archive.Repairer().Status().Rate },
 		Unrepairable: func(p *catalog.Pack) bool { return n.archive.Scrubber().IsUnrepairable(p) },

@@ -70,8 +70,13 @@ func printAdvice(w io.Writer, a *safety.Advice) {
 	}
 }
 
+// printSurvival prints the result of a forecast, which has waited for any count.
 func printSurvival(w io.Writer, s safety.Survival) {
-	for _, line := range survivalLines(s) {
+	lines := survivalLines(s)
+	if s.Data == safety.SurviveUnknown {
+		lines[0].text = "not known until the nodes have rebuilt their missing shards"
+	}
+	for _, line := range lines {
 		fmt.Fprintf(w, "%-11s %s\n", line.what, line.text)
 	}
 }

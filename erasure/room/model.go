@@ -145,6 +145,8 @@ type loss struct {
 	bytes float64
 	// isOrdered is set if one of them only leaves a node that drains, or a disk that is retired.
 	isOrdered bool
+	// short is the bytes of its moves that repair could not finish outside the reserves.
+	short float64
 }
 
 // losses returns the sample packs that lack shards. Together they stand for all that is out of reach.
@@ -208,6 +210,7 @@ func (m Model) repair(done func(l loss, after place.Placement)) {
 			}
 			bytes := min(l.bytes, spare[to.Node])
 			spare[to.Node] -= bytes
+			l.short += l.bytes - bytes
 			m.add(to.Node, bytes)
 		}
 		done(l, after)
@@ -217,10 +220,7 @@ func (m Model) repair(done func(l loss, after place.Placement)) {
 // repairAtWorst is repair for a forecast of room. If some shards find no room, chance decides which
 // nodes fill up first. So each node also counts as taking those, down to its reserve.
 func (m Model) repairAtWorst() {
-	reserve, roomy := m.Reserve(m.Nodes, m.Want), m.clone()
-	for i := range roomy.Nodes {
-		roomy.Nodes[i].Free = 0
-	}
+	reserve, roomy := m.Reserve(m.Nodes, m.Want), m.withoutLimits()
 	roomy.repair(func(loss, place.Placement) {})
 	m.repair(func(loss, place.Placement) {})
 	var waiting int64
@@ -230,6 +230,34 @@ func (m Model) repairAtWorst() {
 	for _, n := range m.Nodes {
 		m.add(n.ID, float64(max(0, min(waiting, n.Free-reserve[n.ID]))))
 	}
+}
+
+// withoutLimits returns a clone in which each node has room.
+func (m Model) withoutLimits() Model {
+	m = m.clone()
+	for i := range m.Nodes {
+		m.Nodes[i].Free = 0
+	}
+	return m
+}
+
+// Emptying returns the bytes of shards that must leave draining nodes and retired disks. It also
+// returns how many of them find no room outside the reserves, or only where their packs get weaker.
+func (m Model) Emptying() (needs, lacks float64) {
+	roomy := map[place.PackID]place.Placement{}
+	m.withoutLimits().repair(func(l loss, after place.Placement) { roomy[l.ID] = after })
+	m.clone().repair(func(l loss, after place.Placement) {
+		if !l.isOrdered {
+			return
+		}
+		all, best := l.bytes*float64(len(l.away)), roomy[l.ID]
+		needs += all
+		if place.Held(after, place.NodeID{}) > place.Held(best, place.NodeID{}) || !l.survives(after).Meets(l.survives(best)) {
+			l.short = all
+		}
+		lacks += l.short
+	})
+	return needs, lacks
 }
 
 func (p Pack) survives(at place.Placement) place.Survive {

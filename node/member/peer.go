@@ -65,6 +65,8 @@ type Request struct {
 	// Leave asks which AEs call the node. If it is true, a drained node also empties its journal.
 	// Package safety defines the answer.
 	Leave *bool `json:"leave,omitempty"`
+	// Condition asks for the facts of a forecast that only the node knows. Package safety defines the answer.
+	Condition bool `json:"condition,omitempty"`
 	// Warm asks the node to keep hot copies of this study; the answer is a WarmStudy.
 	Warm string `json:"warm,omitempty"`
 	// Replica asks for the hash of the node's catalog at this index; the answer is a replicaHash.
@@ -204,6 +206,7 @@ const (
 	CallAlerts
 	CallReach
 	CallLeave
+	CallCondition
 	callCount
 )
 
@@ -223,6 +226,8 @@ func (r Request) call() Call {
 		return CallRepair
 	case r.Leave != nil:
 		return CallLeave
+	case r.Condition:
+		return CallCondition
 	case r.Warm != "":
 		return CallWarm
 	case r.Sessions != nil:

@@ -3,6 +3,7 @@ package member
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 
 	"osteon/erasure/place"
@@ -14,10 +15,22 @@ import (
 // data node that is revoked or awaits its replacement.
 func (t *Topology) Places() []place.Node { return t.current.Load().places }
 
-// KeepPlace returns the command that keeps the place of a node after its removal.
-func (t *Topology) KeepPlace(n catalog.Node) catalog.Command {
-	vacancy := setting.Vacancy{Version: 1, Joined: everJoined(t.Nodes(), n.Site)}
-	return setting.Vacancies.Key(n.ID.String()).Put(vacancy)
+// KeepPlace returns the command that keeps the place of a node after its removal. isVacant is false
+// if a machine that has joined since the node went down takes the place at once.
+func (t *Topology) KeepPlace(n catalog.Node) (_ catalog.Command, isVacant bool) {
+	m := t.current.Load()
+	vacancy := setting.Vacancy{Version: 1, Joined: everJoined(m.nodes, n.Site)}
+	if before, wasSeen := m.lastUp[n.ID]; wasSeen {
+		for _, o := range m.placed {
+			if o.Site == n.Site && o.Data && o.Live && !o.Cordoned && !slices.ContainsFunc(before, func(b catalog.Node) bool { return b.ID == o.ID }) {
+				vacancy.Joined--
+			}
+		}
+	}
+	joined := map[place.NodeID]int{n.ID: vacancy.Joined}
+	maps.Copy(joined, m.vacancies)
+	isVacant = len(unfilled(m.nodes, joined)) > len(unfilled(m.nodes, m.vacancies))
+	return setting.Vacancies.Key(n.ID.String()).Put(vacancy), isVacant
 }
 
 func (t *Topology) readPlaces(m *members) error {
@@ -32,7 +45,13 @@ func (t *Topology) readPlaces(m *members) error {
 			return err
 		}
 	}
+	m.vacancies, m.lastUp = joined, map[place.NodeID][]catalog.Node{}
 	for _, n := range m.placed {
+		if n.Live {
+			m.lastUp[n.ID] = m.nodes
+		} else if before, wasSeen := t.current.Load().lastUp[n.ID]; wasSeen {
+			m.lastUp[n.ID] = before
+		}
 		if n.Data && !n.Live && m.duties[n.ID].Duty == catalog.DutyRevoked {
 			n = place.Node{ID: n.ID, Name: n.Name, Site: n.Site, Data: true, Vacant: true}
 		}

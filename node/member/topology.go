@@ -43,6 +43,9 @@ type members struct {
 	refused   map[place.NodeID]error // why the link lets a node in no more
 	duties    map[place.NodeID]catalog.DutyRecord
 	pauses    []catalog.Pause // in force
+
+	vacancies map[place.NodeID]int            // Vacancy.Joined of the removed nodes
+	lastUp    map[place.NodeID][]catalog.Node // the members when this node last saw each one up
 }
 
 func newTopology(cat *catalog.Catalog, self Identity, env config.Env) *Topology {

@@ -7,9 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/health"
+	"osteon/node/member"
 	"osteon/node/safety"
 )
 
@@ -63,6 +66,72 @@ func TestDurabilityWaitsForHardware(t *testing.T) {
 		got := sure(as.Durability(t.Context(), safety.Assumed{})).Assumed
 		if time.Duration(got.NodeRepair).Round(time.Hour) != 73*time.Hour || !got.Measured {
 			t.Errorf("got %+v, want 72 hours for a machine, and one for its shard", got)
+		}
+	})
+}
+
+// Other files fill the first disk of b1, whose second disk has room for shards.
+func TestWhatIfSeesAFullFirstDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 66, 3, 1, func(cfg *config.Config) { cfg.Survive = place.SurviveSite })
+		s.addDisk("b1", "/b")
+		s.node("b1").Disk.measure.Store(new(func(path string) vfs.DiskUsage {
+			if path == "/b" {
+				return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39}
+			}
+			return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 35}
+		}))
+		time.Sleep(20 * time.Second)
+		r := sure(s.node("a1").Node().Assessor().WhatIf(t.Context(), []string{"c"}, nil, nil))
+		s.node("c1").Kill()
+		time.Sleep(20 * time.Second)
+		_, err := putObject(t.Context(), s.node("a1").Node(), s.noise(100))
+		if err == nil || r.Stores != "refused" || !strings.Contains(strings.Join(r.First, "\n"), "first disk of b1") {
+			t.Errorf("a store gave %v, and whatif had said %s and %q", err, r.Stores, r.First)
+		}
+	})
+}
+
+func TestForecastsCountTheMissingShardsOfOtherNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 66, 3, 1, func(cfg *config.Config) { cfg.Survive = place.SurviveSite })
+		s.scan("a1", 200_000)
+		time.Sleep(time.Minute) // until each site has a vote
+		watch := s.node("a1").Node().Archive().Scrubber()
+		s.ring.must(s.node("a1").Disk.Mount().Remove(s.filesIn("a1", "/osteon/shards")[0]))
+		s.refuse("/osteon/shards/")
+		watch.CompareSoon()
+		s.ring.Await("a1 misses its shard", func() bool { return watch.Shortfall().Left > 0 })
+		as := s.node("b1").Node().Assessor()
+		r := sure(as.WhatIf(t.Context(), []string{"c"}, nil, nil))
+		if r.Survives.Data != safety.SurviveUnknown || len(r.First) != 1 || !strings.Contains(r.First[0], "a1") {
+			t.Errorf("whatif: got %s and %q, want a warning about a1", r.Survives.Data, r.First)
+		}
+		if r := sure(as.WhatIf(t.Context(), []string{"a"}, nil, nil)); r.Survives.Data != place.SurviveNone || len(r.First) > 0 {
+			t.Errorf("whatif without a1: got %s and %q", r.Survives.Data, r.First)
+		}
+		if r := sure(as.Survive(t.Context(), 0)); r.Survives.Data != safety.SurviveUnknown || len(r.Advice) != 1 {
+			t.Errorf("survive: got %s and %q", r.Survives.Data, r.Advice)
+		}
+		s.refuse()
+		s.ring.Await("the shard counts again", func() bool { return sure(as.Survive(t.Context(), 0)).Survives.Data == place.SurviveSite })
+	})
+}
+
+func TestDurabilityUsesTheRateOfAnyNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 66, 3, 1, resealEarly(place.SurviveSite))
+		s.scan("a1", 720_000)
+		s.loseAndNotice("c1")
+		sure(s.change("a1", "c1", "replace", safety.DutyRequest{}))
+		fresh := sure(s.ring.enrol(t.Context(), member.JoinRequest{NodeName: "c9", Site: "c"}))
+		fresh.Start()
+		s.ring.Await("c9 has measured a rate", func() bool { return fresh.Node().Archive().Repairer().Status().Rate > 0 })
+		if got := sure(s.node("a1").Node().Assessor().Durability(t.Context(), safety.Assumed{})).Assumed; !got.Measured {
+			t.Errorf("got %+v, want the rate of c9", got)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"osteon/node/health"
 	"osteon/node/member"
 	"osteon/node/safety"
+	"osteon/raft/setting"
 )
 
 // resealEarly makes a minute of virtual time a long wait for a new machine.
@@ -221,6 +222,81 @@ func TestFurtherDiskOutlastsAFailover(t *testing.T) {
 		time.Sleep(time.Minute)
 		if room := a.Node().Disks().Room(); room != place.NoRoom {
 			t.Errorf("the disks are no longer watched: got room for %d bytes", room)
+		}
+	})
+}
+
+func TestAMachineThatJoinedFirstTakesThePlace(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 86, 3, 2, resealEarly(place.SurviveAuto))
+		s.scan("a1", 200_000)
+		s.loseAndNotice("c1")
+		s.loseAndNotice("c2")
+		sure(s.ring.enrol(t.Context(), member.JoinRequest{NodeName: "c9", Site: "c"})).Start()
+		time.Sleep(20 * time.Second)
+		for vacant, name := range []string{"c1", "c2"} { // the new machine stands in for only one of them
+			r := sure(s.change("a1", name, "replace", safety.DutyRequest{}))
+			time.Sleep(10 * time.Second)
+			if got := s.node("b1").Node().Archive().Repairer().Status().Vacant; got != vacant || r.KeepsPlace != (vacant > 0) {
+				t.Errorf("%s: %d places are vacant, want %d; got %+v", name, got, vacant, r)
+			}
+		}
+	})
+}
+
+// The ring as a whole has room, but each pack needs some at site b.
+func TestEmptyingNeedsRoomAtEachSite(t *testing.T) {
+	t.Parallel()
+	for name, perSite := range map[string]int{"rewrite": 1, "move": 3} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				sites, leaving := 3, "c1"
+				if name == "move" {
+					sites, leaving = 2, "b1"
+				}
+				s := newCalmScenario(t, 87, sites, perSite, func(cfg *config.Config) {
+					cfg.Survive, cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = place.SurviveSite, 32<<10, 1
+				})
+				for range 30 {
+					s.scan("a1", 150_000)
+				}
+				for percent, wantStops := range map[int64]int{75: 1, 20: 0} {
+					for _, n := range s.ring.Nodes() {
+						if n.Site == "b" {
+							n.shrink(percent)
+						}
+					}
+					time.Sleep(20 * time.Second)
+					if r := sure(s.change("a1", leaving, "drain", safety.DutyRequest{DryRun: true})); len(r.Stops) != wantStops {
+						t.Errorf("at %d %%: got %q, want %d obstacles", percent, r.Stops, wantStops)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Without d1, the ring's level needs 2+1, and the rule needs three copies.
+func TestTheCostOfARewriteFollowsTheRules(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 88, 4, 1, resealEarly(place.SurviveSite))
+		a := s.node("a1").Node()
+		s.ring.must(safety.NewPolicy(safety.PolicyConfig{Member: a.Member()}).Set(t.Context(), operator, setting.SurviveRule{Site: "a", Survive: place.SurviveSiteNode}))
+		time.Sleep(10 * time.Second)
+		s.scan("a1", 200_000)
+		s.scan("b1", 200_000)
+		cost := sure(s.change("a1", "d1", "drain", safety.DutyRequest{DryRun: true})).Rewrite
+		s.loseAndNotice("d1")
+		before := s.encodes()
+		sure(s.change("a1", "d1", "remove", safety.DutyRequest{Force: true}))
+		s.ring.Await("the packs are rewritten", func() bool {
+			return !slices.ContainsFunc(slices.Collect(maps.Keys(s.encodes())), func(e place.EncodeID) bool { return before[e].K > 0 })
+		})
+		held := sure(a.Assessor().Held(t.Context(), func(place.Slot) bool { return true }))
+		if cost == nil || held.Bytes < cost.Bytes*95/100 || held.Bytes > cost.Bytes*105/100 {
+			t.Errorf("got %d bytes, and the forecast was %+v", held.Bytes, cost)
 		}
 	})
 }

@@ -26,6 +26,8 @@ type AssessorConfig struct {
 	RepairRate func() float64
 	// Missing counts the shards that this node has yet to rebuild in place. It may be nil.
 	Missing func() int
+	// IsFull reports whether the first disk has no room for images. It may be nil.
+	IsFull func() bool
 	// RepairLimit is the setting repair.rate. Default: 16 MiB.
 	RepairLimit int64
 	// Intake returns what the ring receives, and the unsealed bytes in this node's journal. It may be nil.
@@ -50,6 +52,7 @@ type Assessor struct {
 	unrepairable func(*catalog.Pack) bool
 	damaged      func() []place.PackID
 	missing      func() int
+	isFull       func() bool
 	repairLimit  int64
 	intake       func(context.Context) (room.Demand, int64, error)
 	outlook      atomic.Pointer[Outlook]
@@ -64,7 +67,7 @@ func NewAssessor(cfg AssessorConfig) *Assessor {
 	as := &Assessor{
 		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack, damaged: cfg.Damaged, reserve: cfg.Reserve,
 		versions: cfg.Versions, wantedOf: cfg.Wanted, repairRate: cfg.RepairRate, unrepairable: cfg.Unrepairable,
-		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake, missing: cfg.Missing,
+		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake, missing: cfg.Missing, isFull: cfg.IsFull,
 	}
 	if as.reserve == nil {
 		as.reserve = func(context.Context, []place.Node) room.Reserve { return nil }

@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -95,6 +96,7 @@ func (as *Assessor) census(ctx context.Context, age time.Duration) (*census, err
 // Run recounts a large archive until ctx ends: at intervals, and soon after a node has come or
 // gone. It also keeps the Outlook.
 func (as *Assessor) Run(ctx context.Context) {
+	as.member.Handle(member.CallCondition, as.answerCondition)
 	var outlook sync.WaitGroup
 	defer outlook.Wait()
 	outlook.Go(func() { as.watchOutlook(ctx) })
@@ -118,7 +120,8 @@ func (as *Assessor) Run(ctx context.Context) {
 	}})
 }
 
-// SurviveUnknown replaces the level of the stored data while a large archive is being counted.
+// SurviveUnknown replaces the level of the stored data while a large archive is being counted. In a
+// forecast it means that nodes lack shards which the catalog lists.
 const SurviveUnknown place.Survive = "unknown"
 
 // Current returns the losses that the ring and its stored data survive, without a long wait. In a

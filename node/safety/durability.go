@@ -72,7 +72,7 @@ var notModelled = []string{
 	"mistakes by admins, and attackers with admin rights (keep an off-ring copy)",
 	"lost root keys (back up the keys with osteon key export)",
 	"failures with a common cause, such as a batch of disks, a power supply or a network",
-	"a line that is slower than this node's last rebuilds or repair.rate (see osteon bench plan)",
+	"a line that is slower than the nodes' last rebuilds or repair.rate (see osteon bench plan)",
 }
 
 // Durability solves the durability model for every way in which packs lie over the sites now. Errors: ErrUsage for assumptions out
@@ -149,7 +149,7 @@ func (as *Assessor) assume(ctx context.Context, a Assumed) (Assumed, error) {
 	if a.SiteLoss == 0 {
 		a.SiteLoss = usual.SiteLoss
 	}
-	rate := as.repairRate()
+	rate := as.conditions(ctx, as.topo.Placed()).slowestRate()
 	node, site, err := as.rebuildTimes(ctx, rate)
 	a.Measured = a.NodeRepair == 0 && rate > 0
 	a.NodeRepair, a.SiteRebuild = cmp.Or(a.NodeRepair, config.Duration(node)), cmp.Or(a.SiteRebuild, config.Duration(site))

@@ -173,7 +173,10 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 			r.Stops = append(r.Stops, belowTarget(du.assessor.newPacksSurvive(then), promise))
 		}
 	}
-	r.KeepsPlace = act == "replace" && m.Role == catalog.RoleData && du.cat.Reached(setting.EditionVacancies)
+	var keep catalog.Command
+	if act == "replace" && m.Role == catalog.RoleData && du.cat.Reached(setting.EditionVacancies) {
+		keep, r.KeepsPlace = du.topo.KeepPlace(m)
+	}
 	if shrinks && !r.KeepsPlace {
 		if err := du.addCost(ctx, m.ID, duty, &r); err != nil {
 			return r, err
@@ -186,8 +189,8 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 		return r, err
 	}
 	commands := []catalog.Command{catalog.SetDuty{Node: m.ID, Duty: duty, Why: req.Why, Held: r.Bytes, Seen: seen}}
-	if r.KeepsPlace {
-		commands = append(commands, du.topo.KeepPlace(m))
+	if keep != nil {
+		commands = append(commands, keep)
 	} else if duty == catalog.DutyRemoved { // a replacement that lost a race leaves its entry
 		commands = append(commands, setting.Vacancies.Key(m.ID.String()).Remove())
 	}
@@ -208,8 +211,8 @@ func (du *Duties) addCost(ctx context.Context, id place.NodeID, duty catalog.Dut
 	var stops []string
 	if r.Rewrite == nil {
 		stops, err = du.assessor.LackOfRoom(ctx, id, place.DiskID{})
-	} else if r.Rewrite.Needs > r.Rewrite.Room {
-		stops = []string{lack("ring", r.Rewrite.Needs, r.Rewrite.Room)}
+	} else if r.Rewrite.Lacks > 0 {
+		stops = []string{lack(r.Rewrite.Needs, r.Rewrite.Lacks)}
 	}
 	r.Stops = append(r.Stops, stops...)
 	return err

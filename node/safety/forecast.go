@@ -69,12 +69,15 @@ func (as *Assessor) model(ctx context.Context, nodes []place.Node) (m room.Model
 	for slot, load := range loads {
 		m.Held[slot.Disk] += load.Bytes
 	}
-	m.Packs, err = as.sample(ctx)
+	packs, err := as.sample(ctx)
+	for _, p := range packs {
+		m.Packs = append(m.Packs, room.Pack{ID: p.ID, Geometry: p.Geometry, Placement: p.Placement, ShardBytes: catalog.TotalsOf(p).ShardBytes})
+	}
 	return m, err
 }
 
 // sample returns the first pack of each of samplePacks equal ranges of pack numbers.
-func (as *Assessor) sample(ctx context.Context) (packs []room.Pack, _ error) {
+func (as *Assessor) sample(ctx context.Context) (packs []*catalog.Pack, _ error) {
 	last, err := as.cat.LastPack(ctx)
 	step := int64(last)/samplePacks + 1
 	for after := int64(0); after < int64(last); after += step {
@@ -82,8 +85,7 @@ func (as *Assessor) sample(ctx context.Context) (packs []room.Pack, _ error) {
 			if err != nil {
 				return nil, err
 			}
-			bytes := catalog.TotalsOf(p).ShardBytes
-			packs = append(packs, room.Pack{ID: p.ID, Geometry: p.Geometry, Placement: p.Placement, ShardBytes: bytes})
+			packs = append(packs, p)
 			break
 		}
 	}

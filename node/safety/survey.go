@@ -101,11 +101,10 @@ func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, er
 		}
 	}
 	r.Advice = as.advice()
-	for _, a := range []*Advice{as.Outlook().Advice, as.shortfall()} {
-		if a != nil {
-			r.Advice = append(r.Advice, *a)
-		}
+	if a := as.Outlook().Advice; a != nil {
+		r.Advice = append(r.Advice, *a)
 	}
+	known := as.conditions(ctx, nodes)
 	in, err := as.inventory(ctx, nodes, 0)
 	if err != nil {
 		return r, err
@@ -149,18 +148,10 @@ func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, er
 	if r.Survives.Data == "" {
 		r.Survives.Data = nothing
 	}
+	if a := known.shortfall(nodes, &r.Survives.Data); a != nil {
+		r.Advice = append(r.Advice, *a)
+	}
 	return r, nil
-}
-
-// shortfall returns advice while shards are not where the catalog lists them, as after a restore.
-func (as *Assessor) shortfall() *Advice {
-	if as.missing == nil || as.missing() == 0 {
-		return nil
-	}
-	return &Advice{
-		Found:  "this node has yet to rebuild " + plural(as.missing(), "shard", "shards") + ", so the data may survive less than shown",
-		Remedy: "Stop no node until they are back. Follow the work with osteon scrub status.",
-	}
 }
 
 // wantsMax bounds the studies that one report holds against the rules for classes of studies, which go by every instance of a study.

@@ -30,6 +30,8 @@ type WhatIfReport struct {
 
 	// Stores says how instances would be acknowledged: two-sites, spooled (two copies at one site), single or refused.
 	Stores string `json:"stores"`
+	// Full names the remaining nodes whose first disk has no room for images now.
+	Full []string `json:"full,omitempty"`
 	// Room is missing if too few nodes are left, or if their space is unknown.
 	Room *Room `json:"room,omitempty"`
 	// Commits tells whether Storage Commitment of new instances would succeed, Quorum whether the ring could decide anything.
@@ -157,7 +159,10 @@ func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost
 	voters := as.member.Voters()
 	r.Survives = as.RingSurvival(nodes, voters)
 	r.Survives.Data = weak
-	if r.Stores = as.storesWith(nodes); r.Stores != storesRefused {
+	known := as.conditions(ctx, nodes)
+	receivers, full := known.receivers(nodes)
+	r.Full, r.Survives.Stores = full, as.RingSurvival(receivers, voters).Stores
+	if r.Stores = as.storesWith(receivers); r.Stores != storesRefused {
 		m, err := as.model(ctx, nodes)
 		if err != nil {
 			return r, err
@@ -171,7 +176,10 @@ func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost
 		unsealed = 0 // sealing would not help
 	}
 	r.First = advise(&r, unsealed)
-	if a := as.shortfall(); a != nil {
+	if len(full) > 0 {
+		r.First = slices.Insert(r.First, 0, "free space on the first disk of "+strings.Join(full, " and ")+", where new images are refused now")
+	}
+	if a := known.shortfall(nodes, &r.Survives.Data); a != nil {
 		r.First = append(r.First, "wait, because "+a.Found)
 	}
 	if r.Room != nil && !as.cat.Reached(catalog.EditionTime) {

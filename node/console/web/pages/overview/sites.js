@@ -148,15 +148,18 @@ function effects(report) {
   /** @type {(effect: [Tone, string, string?]) => Content} */
   const line = ([tone, state, remark]) => [badge(tone, state), " ", remark];
   const further = losses[survives.data];
+  const isKnown = survives.data !== "unknown";
   return [
     lost
       ? banner("bad", `${count(unreadable.studies, "study")} could not be read in full`,
         h("p", null, `That is ${count(unreadable.instances, "image")}, or ${bytes(unreadable.bytes)}. `,
           `${count(readable.studies, "study")} would stay available.`))
-      : banner(steps.length > 0 ? "warn" : "good", "Every image would stay available",
+      : isKnown && banner(steps.length > 0 ? "warn" : "good", "Every image would stay available",
         h("p", null, readable.instances > 0
           ? `The other nodes can serve ${count(readable.studies, "study")}, ${bytes(readable.bytes)} in all.`
           : "The archive holds no images yet.")),
+    !isKnown && banner("warn", "It is not certain which images would stay available",
+      h("p", null, "Other nodes are still rebuilding missing parts of their images.")),
     facts([
       ["Receiving images", line(receiving[report.stores])],
       ["Room for new studies", room
@@ -165,7 +168,7 @@ function effects(report) {
         : ["warn", "Waits", "scanners keep their images"])],
       ["Corrections and settings",
         line(report.quorum ? ["good", "Continue"] : ["bad", "Stop", "too few nodes are left"])],
-      ["After that", !lost && readable.instances > 0
+      ["After that", !lost && isKnown && readable.instances > 0
         && (further ? `You could still lose ${further}.` : "One more failure could make images unreadable.")],
       ["Already away", list(report.down_already ?? [])],
     ]),
@@ -185,6 +188,8 @@ function advice(report) {
   const steps = [
     report.unreadable.instances > 0 && "Keep these nodes running until the overview shows these images as protected.",
     !report.quorum && "Add a node at another site. A small witness that only votes is enough.",
+    report.survives.data === "unknown" && "Stop no node until the overview shows no more repairs.",
+    report.full !== undefined && `Free space on the first disk of ${named("node", report.full)}.`,
     report.room?.short === true && "Add disks at the sites that stay up.",
     report.stores === "refused" && !report.room && "Add a node that can take the second copy of new images.",
     report.quorum && !report.commits && "Check that scanners have room to keep their images for a while.",

@@ -81,6 +81,7 @@ export function preflightView(preflight, afterTitle = "Afterwards") {
   return [verdict(preflight),
     rewrite && banner("warn", `The smaller ring rewrites about ${count(rewrite.packs, "pack")}`,
       `It writes ${bytes(rewrite.bytes)}, frees ${bytes(rewrite.frees)}, and has room for ${bytes(rewrite.room)}. `
+      + (rewrite.lacks ? `Another ${bytes(rewrite.lacks)} are needed at ${rewrite.lacks_at?.join(", ")}. ` : "")
       + "An off-ring copy gets these packs again. To avoid this, join the new node first."),
     callers.length > 0 && banner("warn", "Point these devices at another node", callers.join(", ")),
     h("div", { class: "ring-preflight" }, table("Which loss each service survives", services, [

@@ -1,0 +1,115 @@
+package safety
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/node/member"
+	"osteon/raft/link"
+)
+
+// conditionWait bounds the wait of a forecast for the other nodes.
+const conditionWait = 2 * time.Second
+
+// A condition holds the facts of a forecast that neither the catalog nor gossip has.
+type condition struct {
+	// Missing counts the packs whose shards the node has yet to rebuild in place.
+	Missing int `json:"missing,omitempty"`
+	// IsFull is set while the first disk has no room for images.
+	IsFull bool `json:"full,omitempty"`
+	// Rate is the bytes a second at which the node has rebuilt shards, or 0.
+	Rate float64 `json:"rate,omitempty"`
+}
+
+type conditions map[place.NodeID]condition
+
+func (as *Assessor) answerCondition(context.Context, place.NodeID, member.Request) ([]byte, error) {
+	return json.Marshal(as.ownCondition())
+}
+
+func (as *Assessor) ownCondition() (c condition) {
+	if as.missing != nil {
+		c.Missing = as.missing()
+	}
+	if as.repairRate != nil {
+		c.Rate = as.repairRate()
+	}
+	c.IsFull = as.isFull != nil && as.isFull()
+	return c
+}
+
+// conditions asks the live data nodes. It leaves out those that are slow or of an earlier release.
+func (as *Assessor) conditions(ctx context.Context, nodes []place.Node) conditions {
+	ctx, cancel := context.WithTimeout(ctx, conditionWait)
+	defer cancel()
+	all := conditions{}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, n := range nodes {
+		if !n.Live || !n.Data {
+			continue
+		}
+		asking.Go(func() { // ends with ctx
+			var c condition
+			if n.ID == as.id.Node {
+				c = as.ownCondition()
+			} else if answer, err := as.member.Link().Call(ctx, n.ID, link.KindAdmin, []byte(`{"condition":true}`)); err != nil || json.Unmarshal(answer, &c) != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all[n.ID] = c
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+// shortfall returns advice while shards are not where the catalog lists them, as after a restore.
+// The level of the stored data is then unknown, unless some are unreadable in any case.
+func (c conditions) shortfall(nodes []place.Node, data *place.Survive) *Advice {
+	var lacks []string
+	for _, n := range nodes {
+		if missing := c[n.ID].Missing; missing > 0 {
+			lacks = append(lacks, fmt.Sprintf("node %s has yet to rebuild %s", n.Name, plural(missing, "shard", "shards")))
+		}
+	}
+	if len(lacks) == 0 {
+		return nil
+	}
+	if slices.Sort(lacks); *data != place.SurviveLost {
+		*data = SurviveUnknown
+	}
+	return &Advice{
+		Found:  strings.Join(lacks, " and ") + ", so more studies may be at risk than are counted here",
+		Remedy: "Stop no other node until they are back. Follow the work with osteon scrub status on each of these nodes.",
+	}
+}
+
+// receivers returns the nodes as they are for stores, and the names of those that are too full.
+func (c conditions) receivers(nodes []place.Node) (_ []place.Node, full []string) {
+	nodes = slices.Clone(nodes)
+	for i, n := range nodes {
+		if c[n.ID].IsFull {
+			nodes[i].Live, full = false, append(full, n.Name)
+		}
+	}
+	slices.Sort(full)
+	return nodes, full
+}
+
+// slowestRate returns the lowest rate of repair that a node has measured, or 0.
+func (c conditions) slowestRate() (rate float64) {
+	for _, one := range c {
+		if one.Rate > 0 && (rate == 0 || one.Rate < rate) {
+			rate = one.Rate
+		}
+	}
+	return rate
+}
