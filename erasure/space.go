@@ -59,10 +59,9 @@ func (s *Store) claim(d *disk, bytes, leave int64) (release func(), _ error) {
 
 // An allowance admits a new shard to a disk cell by cell, because its size is known only at its end.
 type allowance struct {
-	store       *Store
-	disk        *disk
-	wasOutgrown bool
-	left        int64 // bytes that may be written before the disk is measured again
+	store *Store
+	disk  *disk
+	left  int64 // bytes that may be written before the disk is measured again
 }
 
 // allowanceShare is the part of the spare room that one shard may use unmeasured. Others use it too.
@@ -74,7 +73,7 @@ func (s *Store) allow(d *disk) (*allowance, error) {
 	if m.IsFirst && m.ForShards() == place.NoRoom {
 		return nil, errNoRoom
 	}
-	return &allowance{s, d, m.IsOutgrown(), m.Spare() / allowanceShare}, nil
+	return &allowance{s, d, m.Spare() / allowanceShare}, nil
 }
 
 func (a *allowance) take(bytes int64) error {
@@ -82,7 +81,7 @@ func (a *allowance) take(bytes int64) error {
 		return nil
 	}
 	m := a.store.vacate(a.disk, bytes)
-	if a.left = m.Spare() / allowanceShare; !m.Takes(bytes, a.wasOutgrown) {
+	if a.left = m.Spare() / allowanceShare; !m.Takes(bytes) {
 		return errNoRoom
 	}
 	return nil

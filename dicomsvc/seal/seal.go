@@ -191,8 +191,10 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
+			tries-- // this happens only once for each disk
 			s.cfg.Log.Warn("disk refused a shard; sealing without that disk", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
 		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && (t.plan.Placement[sink.Shard].Node != s.self || errors.Is(sink, journal.ErrFull)):
+			tries-- // this happens only once for each node
 			job.avoid[t.plan.Placement[sink.Shard].Node] = true
 			s.cfg.Log.Warn("node refused a shard; sealing without that node", "node", t.plan.Placement[sink.Shard].Node, "err", err)
 		case errors.As(err, &unreadable) && job.anew == nil:

@@ -51,9 +51,13 @@ func (d Disk) TakesImages() bool { return d.Total <= 0 || d.Free >= d.Total/100*
 func (d Disk) Spare() int64 {
 	spare := d.Free - d.Total/100*CatalogPercent
 	if d.IsFirst {
-		spare -= max(min(d.Total/100*journalPercent, journalMax), min(d.Total/100*smallPercent, smallMax))
+		spare -= d.journalRoom()
 	}
 	return spare
+}
+
+func (d Disk) journalRoom() int64 {
+	return max(min(d.Total/100*journalPercent, journalMax), min(d.Total/100*smallPercent, smallMax))
 }
 
 // HotExcess returns how many bytes of hot copies must give way, if it is positive.
@@ -73,15 +77,16 @@ func (d Disk) ForShards() int64 {
 	return d.Spare() + d.Unsealed + d.Hot
 }
 
-// IsOutgrown reports whether unsealed images have used up the journal's room.
-func (d Disk) IsOutgrown() bool { return d.Spare()+d.Hot < 0 }
-
-// Takes reports whether so many more bytes of a new shard fit, without the eviction of hot copies.
-// The shard may borrow the room of unsealed images. It may stop the journal for a moment only if
-// that was outgrown when the shard began.
-func (d Disk) Takes(bytes int64, wasOutgrown bool) bool {
+// Takes reports whether so many more bytes of a new shard fit. The caller evicts hot copies first.
+// As in ForShards, the shard may borrow the room of unsealed images. A shard cannot be split, so the
+// last one may take half of the room that is kept above it. Forecasts count on that.
+func (d Disk) Takes(bytes int64) bool {
+	kept := d.Total / 100 * CatalogPercent
+	if d.IsFirst {
+		kept = d.journalRoom()
+	}
 	d.Free -= bytes
-	return d.Total <= 0 || d.Spare()+d.Unsealed+d.Hot >= 0 && (d.TakesImages() || wasOutgrown && d.Free >= d.Total/100)
+	return d.Total <= 0 || d.Spare()+d.Unsealed+d.Hot+kept/2 >= 0 && d.Free >= d.Total/100
 }
 
 // Demand is what a ring holds and receives.

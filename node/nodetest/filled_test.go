@@ -249,3 +249,26 @@ func TestHotCopiesGiveWayToALargeShard(t *testing.T) {
 		}
 	})
 }
+
+// Each of the four old nodes refuses its shard in turn.
+func TestASealFindsTheNodesWithRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 66, 6, 1, func(cfg *config.Config) { sealByHand(cfg); cfg.Survive = place.SurviveSite })
+		old := s.ring.Nodes()[2:]
+		for _, n := range old {
+			n.Stop() // so that its journal gets no copy
+		}
+		large := s.noise(1_200_000)
+		sure(putObject(t.Context(), s.node("a1").Node(), large))
+		for _, n := range old {
+			n.Disk.SetFree(130_000, 1_000_000)
+			n.Start()
+		}
+		time.Sleep(30 * time.Second)
+		s.ring.must(s.node("a1").Node().Archive().Sealer().SealNow(t.Context(), large.study))
+		if got := packOf(t, s.node("a1").Node(), large.study).Geometry; got.N() != 2 {
+			t.Errorf("got %v, want a copy at each node with room", got)
+		}
+	})
+}
