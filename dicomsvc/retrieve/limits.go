@@ -12,6 +12,8 @@ const (
 	// copyQuestionsMax bounds the packs that one search looks up in the off-ring copy, and copiedKept
 	// the packs that are remembered as being there.
 	copyQuestionsMax, copiedKept = 32, 1 << 16
+	// copyAnswerMax bounds such a look-up, which goes on for the next search if it is late.
+	copyAnswerMax = 10 * time.Second
 	// gossipWarmUp is how long after its start a node may not yet have heard of a live node.
 	gossipWarmUp = 15 * time.Second
 	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.

@@ -89,25 +89,26 @@ func (o *Outage) isCopied(ctx context.Context, p *catalog.Pack) bool {
 		return true
 	}
 	o.questions++
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	answer := make(chan bool, 1)
-	go func() { // ends with ctx, unless a share hangs; hasCopy is false soon after that
-		if has, _ := src.cfg.Copy.HasPack(ctx, p); ctx.Err() == nil { // a read would fail as well
-			answer <- has
+	go func() { // ends within copyAnswerMax, unless a share hangs; hasCopy is false soon after that
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyAnswerMax)
+		defer cancel()
+		has, _ := src.cfg.Copy.HasPack(ctx, p) // a read would fail as well
+		if has {
+			src.copied.Add(memo.Limits{Bytes: copiedKept}, p.Encode, struct{}{}, 1)
 		}
+		answer <- has
 	}()
 	select {
 	case has := <-answer:
 		if !has {
 			o.uncopied = p.Encode
-			return false
 		}
-		src.copied.Add(memo.Limits{Bytes: copiedKept}, p.Encode, struct{}{}, 1)
-	case <-ctx.Done():
+		return has
+	case <-time.After(probeTimeout):
 		o.questions = copyQuestionsMax
+		return true
 	}
-	return true
 }
 
 // Affects reports whether an instance of a study cannot be read. If series is not empty, only that
