@@ -48,6 +48,7 @@ func (n *Node) openSafety() {
 		IsFull:       func() bool { return errors.Is(n.archive.Store().Ready(), journal.ErrFull) },
 		RepairLimit:  n.cfg.Repair.Rate,
 		RepairRate:   func() float64 { return n.archive.Repairer().Status().Rate },
+		Rebuilt:      func() int64 { return n.archive.Repairer().Status().MadeBytes },
 		Unrepairable: func(p *catalog.Pack) bool { return n.archive.Scrubber().IsUnrepairable(p) },
 		Damaged:      func() []place.PackID { return n.archive.Scrubber().DamagedPacks() },
 		Reserve: func(ctx context.Context, nodes []place.Node) room.Reserve {

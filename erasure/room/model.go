@@ -184,13 +184,16 @@ func (m Model) losses() (all []loss) {
 
 // repair gives the lost shards to the nodes of a clone, down to their reserves. It tells done where
 // the shards of each pack are then.
-func (m Model) repair(done func(l loss, after place.Placement)) {
+func (m Model) repair(done func(l loss, after place.Placement)) { m.repairWith(0, done) }
+
+// repairWith passes over the nodes that lack room for that part of a sample's bytes.
+func (m Model) repairWith(part float64, done func(l loss, after place.Placement)) {
 	reserve := m.Reserve(m.Nodes, m.Want)
 	for _, l := range m.losses() {
 		var moves []place.Move
 		takers, spare := slices.Clone(m.Nodes), map[place.NodeID]float64{}
 		for i, n := range takers {
-			if spare[n.ID] = float64(cmp.Or(n.Free, math.MaxInt64) - reserve[n.ID]); spare[n.ID] <= 0 {
+			if spare[n.ID] = float64(cmp.Or(n.Free, math.MaxInt64) - reserve[n.ID]); spare[n.ID] <= part*l.bytes {
 				takers[i].Free = place.NoRoom
 			}
 		}
@@ -246,7 +249,7 @@ func (m Model) withoutLimits() Model {
 func (m Model) Emptying() (needs, lacks float64) {
 	roomy := map[place.PackID]place.Placement{}
 	m.withoutLimits().repair(func(l loss, after place.Placement) { roomy[l.ID] = after })
-	m.clone().repair(func(l loss, after place.Placement) {
+	m.clone().repairWith(1, func(l loss, after place.Placement) {
 		if !l.isOrdered {
 			return
 		}

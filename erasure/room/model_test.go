@@ -103,3 +103,17 @@ func TestNoMoreIsPromisedThanFits(t *testing.T) {
 		}
 	}
 }
+
+// The second node has much free space, but nearly all of it is its reserve.
+func TestEmptyingUsesTheNodeThatHasRoom(t *testing.T) {
+	m := ringOf(2, 3, "site", 100, 256)
+	m.PerDay, m.Held[m.Nodes[2].Disk] = 100*tb, 2200*tb
+	m.Nodes[0].Draining, m.Nodes[0].Cordoned = true, true
+	if needs, lacks := m.Emptying(); lacks > 0 || math.Round(needs/tb) != 100 {
+		t.Fatalf("%g of %g bytes find no room", lacks, needs)
+	}
+	m.Held[m.Nodes[4].Disk] = 2200 * tb
+	if _, lacks := m.Emptying(); lacks < 78*tb || lacks > 83*tb {
+		t.Errorf("two nodes have 21 TB outside their reserves, and %g bytes find no room", lacks)
+	}
+}

@@ -47,7 +47,7 @@ func (t *Topology) readPlaces(m *members) error {
 	}
 	m.vacancies, m.lastUp = joined, map[place.NodeID][]catalog.Node{}
 	for _, n := range m.placed {
-		if n.Live {
+		if n.Live && n.Free != 0 { // after a start, a node counts as live before gossip has heard of it
 			m.lastUp[n.ID] = m.nodes
 		} else if before, wasSeen := t.current.Load().lastUp[n.ID]; wasSeen {
 			m.lastUp[n.ID] = before

@@ -84,6 +84,9 @@ func TestWhatIfSeesAFullFirstDisk(t *testing.T) {
 		}))
 		time.Sleep(20 * time.Second)
 		r := sure(s.node("a1").Node().Assessor().WhatIf(t.Context(), []string{"c"}, nil, nil))
+		if got := sure(s.node("a1").Node().Assessor().Survive(t.Context(), 0)).Survives.Stores; got != place.SurviveNone || r.Commits {
+			t.Errorf("stores survive %s, and whatif promises commitment: %t", got, r.Commits)
+		}
 		s.node("c1").Kill()
 		time.Sleep(20 * time.Second)
 		_, err := putObject(t.Context(), s.node("a1").Node(), s.noise(100))

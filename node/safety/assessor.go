@@ -24,6 +24,8 @@ type AssessorConfig struct {
 	Wanted func(ctx context.Context, study string) (place.Survive, error)
 	// RepairRate returns the bytes a second at which this node has rebuilt shards, or 0.
 	RepairRate func() float64
+	// Rebuilt returns the bytes from which that rate follows. It may be nil.
+	Rebuilt func() int64
 	// Missing counts the shards that this node has yet to rebuild in place. It may be nil.
 	Missing func() int
 	// IsFull reports whether the first disk has no room for images. It may be nil.
@@ -51,6 +53,7 @@ type Assessor struct {
 	repairRate   func() float64
 	unrepairable func(*catalog.Pack) bool
 	damaged      func() []place.PackID
+	rebuilt      func() int64
 	missing      func() int
 	isFull       func() bool
 	repairLimit  int64
@@ -68,6 +71,7 @@ func NewAssessor(cfg AssessorConfig) *Assessor {
 		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack, damaged: cfg.Damaged, reserve: cfg.Reserve,
 		versions: cfg.Versions, wantedOf: cfg.Wanted, repairRate: cfg.RepairRate, unrepairable: cfg.Unrepairable,
 		repairLimit: cmp.Or(cfg.RepairLimit, 16<<20), intake: cfg.Intake, missing: cfg.Missing, isFull: cfg.IsFull,
+		rebuilt: cfg.Rebuilt,
 	}
 	if as.reserve == nil {
 		as.reserve = func(context.Context, []place.Node) room.Reserve { return nil }

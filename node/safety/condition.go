@@ -1,6 +1,7 @@
 package safety
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,8 +24,9 @@ type condition struct {
 	Missing int `json:"missing,omitempty"`
 	// IsFull is set while the first disk has no room for images.
 	IsFull bool `json:"full,omitempty"`
-	// Rate is the bytes a second at which the node has rebuilt shards, or 0.
-	Rate float64 `json:"rate,omitempty"`
+	// Rate is the bytes a second at which the node has rebuilt shards, or 0. Rebuilt is their size.
+	Rate    float64 `json:"rate,omitempty"`
+	Rebuilt int64   `json:"rebuilt,omitempty"`
 }
 
 type conditions map[place.NodeID]condition
@@ -39,6 +41,9 @@ func (as *Assessor) ownCondition() (c condition) {
 	}
 	if as.repairRate != nil {
 		c.Rate = as.repairRate()
+	}
+	if as.rebuilt != nil {
+		c.Rebuilt = as.rebuilt()
 	}
 	c.IsFull = as.isFull != nil && as.isFull()
 	return c
@@ -104,12 +109,14 @@ func (c conditions) receivers(nodes []place.Node) (_ []place.Node, full []string
 	return nodes, full
 }
 
-// slowestRate returns the lowest rate of repair that a node has measured, or 0.
-func (c conditions) slowestRate() (rate float64) {
+// rate returns the rate of the node that has rebuilt the most, or 0. A few small shards would measure
+// only the round trip.
+func (c conditions) rate() float64 {
+	var most condition
 	for _, one := range c {
-		if one.Rate > 0 && (rate == 0 || one.Rate < rate) {
-			rate = one.Rate
+		if cmp.Or(cmp.Compare(one.Rebuilt, most.Rebuilt), cmp.Compare(one.Rate, most.Rate)) > 0 {
+			most = one
 		}
 	}
-	return rate
+	return most.Rate
 }

@@ -149,7 +149,7 @@ func (as *Assessor) assume(ctx context.Context, a Assumed) (Assumed, error) {
 	if a.SiteLoss == 0 {
 		a.SiteLoss = usual.SiteLoss
 	}
-	rate := as.conditions(ctx, as.topo.Placed()).slowestRate()
+	rate := as.conditions(ctx, as.topo.Placed()).rate()
 	node, site, err := as.rebuildTimes(ctx, rate)
 	a.Measured = a.NodeRepair == 0 && rate > 0
 	a.NodeRepair, a.SiteRebuild = cmp.Or(a.NodeRepair, config.Duration(node)), cmp.Or(a.SiteRebuild, config.Duration(site))

@@ -3,12 +3,14 @@ package safety
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
 	"osteon/dicomsvc/seal"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 )
 
@@ -31,34 +33,48 @@ type Rewrite struct {
 	LacksAt []string `json:"lacks_at,omitempty"`
 }
 
-// A resealing sums up the work for the sample packs that lose a shard.
+// A resealing follows the sample packs that lose a shard. Each sampled byte stands for scale bytes.
 type resealing struct {
-	nodes  []place.Node // as if all were up and had some room
-	stays  map[place.NodeID]bool
-	growth map[place.NodeID]float64
+	nodes        []place.Node // as if all were up
+	scale        float64
+	room, growth map[place.NodeID]float64
 
-	lostShards, lostBytes, packs, written, freed float64
+	packs, written, freed float64
 }
 
-// add counts a pack that is to survive want.
+// takers returns the nodes, with place.NoRoom for those that lack room for a shard.
+func (r *resealing) takers(shard float64) []place.Node {
+	nodes := slices.Clone(r.nodes)
+	for i, n := range nodes {
+		if r.growth[n.ID]+shard > r.room[n.ID] {
+			nodes[i].Free = place.NoRoom
+		}
+	}
+	return nodes
+}
+
+// add counts a pack that is to survive want. A full node is passed over if another one does as well.
 func (r *resealing) add(p catalog.Pack, away []int, want place.Survive) {
-	shard, old := float64(catalog.TotalsOf(&p).ShardBytes), p.Placement
-	r.lostShards, r.lostBytes = r.lostShards+float64(len(away)), r.lostBytes+shard*float64(len(away))
+	shard, old := r.scale*float64(catalog.TotalsOf(&p).ShardBytes), p.Placement
+	for _, slot := range old {
+		r.growth[slot.Node] -= shard
+	}
 	p.Placement = slices.Clone(old)
 	for _, m := range place.Moves(p.Geometry, old, away, r.nodes, p.ID[:]) {
 		p.Placement[m.Index] = m.To
 	}
-	size, plan := shard, place.Plan{Placement: p.Placement}
-	if anew, err := place.Choose(r.nodes, want, p.ID[:]); err == nil && seal.WouldReseal(p, anew, r.nodes) {
-		size, plan = shard*float64(p.Geometry.K)/float64(anew.Geometry.K), anew
+	size, slots := shard, p.Placement
+	if plan, err := place.Choose(r.nodes, want, p.ID[:]); err == nil && seal.WouldReseal(p, plan, r.nodes) {
+		size, slots = shard*float64(p.Geometry.K)/float64(plan.Geometry.K), plan.Placement
+		other, err := place.Choose(room.Placeable(r.takers(size)), plan.Wanted, p.ID[:])
+		if err == nil && other.Geometry == plan.Geometry && other.Survives.Meets(plan.Survives) {
+			slots = other.Placement
+		}
 		r.packs++
-		r.written += size * float64(plan.Geometry.N())
+		r.written += size * float64(len(slots))
 		r.freed += shard * float64(len(old)-len(away))
 	}
-	for _, slot := range old {
-		r.growth[slot.Node] -= shard
-	}
-	for _, slot := range plan.Placement {
+	for _, slot := range slots {
 		r.growth[slot.Node] += size
 	}
 }
@@ -66,58 +82,62 @@ func (r *resealing) add(p catalog.Pack, away []int, want place.Survive) {
 // rewriteWithout returns the cost of giving up a node's place, or nil if no pack is resealed.
 func (as *Assessor) rewriteWithout(ctx context.Context, id place.NodeID) (*Rewrite, error) {
 	now := slices.DeleteFunc(slices.Clone(as.topo.Places()), func(n place.Node) bool { return n.ID == id })
-	sum := resealing{nodes: allUp(now), stays: map[place.NodeID]bool{}, growth: map[place.NodeID]float64{}}
-	for i, n := range now { // an outage or a full disk only puts the work off
-		if sum.stays[n.ID] = !n.Draining; n.Free == place.NoRoom {
+	sum := resealing{nodes: allUp(now), room: map[place.NodeID]float64{}, growth: map[place.NodeID]float64{}}
+	stays, reserve := map[place.NodeID]bool{}, as.reserve(ctx, now)
+	for i, n := range now {
+		stays[n.ID], sum.room[n.ID] = !n.Draining, float64(max(0, cmp.Or(n.Free, roomUnknown)-reserve[n.ID]))
+		if n.Free == place.NoRoom { // a full disk only puts the work off
 			sum.nodes[i].Free++
 		}
 	}
-	packs, err := as.sample(ctx)
-	if err != nil {
+	packs, err1 := as.sample(ctx)
+	loads, err2 := catalog.DiskLoads(ctx, as.cat.Reader)
+	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	for _, p := range packs {
-		var away []int
+	var all, sampled catalog.DiskLoad
+	for slot, load := range loads {
+		if !stays[slot.Node] {
+			all.Shards, all.Bytes = all.Shards+load.Shards, all.Bytes+load.Bytes
+		}
+	}
+	away := make([][]int, len(packs))
+	for n, p := range packs {
 		for i, slot := range p.Placement {
-			if !sum.stays[slot.Node] {
-				away = append(away, i)
+			if !stays[slot.Node] {
+				away[n] = append(away[n], i)
+				sampled.Shards, sampled.Bytes = sampled.Shards+1, sampled.Bytes+catalog.TotalsOf(p).ShardBytes
 			}
 		}
-		if len(away) == 0 {
+	}
+	sum.scale = float64(all.Bytes) / float64(max(1, sampled.Bytes))
+	for n, p := range packs {
+		if len(away[n]) == 0 {
 			continue
 		}
 		want, err := as.wantedOf(ctx, p.Study)
 		if err != nil {
 			return nil, err
 		}
-		sum.add(*p, away, want)
+		sum.add(*p, away[n], want)
 	}
 	if sum.packs == 0 {
 		return nil, nil
 	}
-	loads, err := catalog.DiskLoads(ctx, as.cat.Reader)
-	if err != nil {
-		return nil, err
+	r := &Rewrite{
+		Packs: int64(math.Round(sum.packs * float64(all.Shards) / float64(sampled.Shards))),
+		Bytes: int64(sum.written), Frees: int64(sum.freed),
 	}
-	var byCount, byBytes float64 // how many packs and bytes each sampled one stands for
-	for slot, load := range loads {
-		if !sum.stays[slot.Node] {
-			byCount, byBytes = byCount+float64(load.Shards)/sum.lostShards, byBytes+float64(load.Bytes)/max(1, sum.lostBytes)
-		}
-	}
-	r := &Rewrite{Packs: int64(math.Round(sum.packs * byCount)), Bytes: int64(sum.written * byBytes), Frees: int64(sum.freed * byBytes)}
-	reserve := as.reserve(ctx, now)
 	for _, n := range now {
 		if !n.Data || n.Cordoned {
 			continue
 		}
-		needs := max(0, int64(sum.growth[n.ID]*byBytes))
+		needs, free := max(0, int64(sum.growth[n.ID])), int64(sum.room[n.ID])
 		if r.Needs += needs; !n.Live { // its room is not known
 			continue
 		}
-		room := max(0, cmp.Or(n.Free, roomUnknown)-reserve[n.ID])
-		if r.Room += room; needs > room {
-			r.Lacks, r.LacksAt = r.Lacks+needs-room, append(r.LacksAt, n.Name)
+		if r.Room += free; needs > free {
+			r.Lacks, r.LacksAt = r.Lacks+needs-free, append(r.LacksAt, n.Name)
 		}
 	}
 	return r, nil

@@ -128,6 +128,8 @@ func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, er
 		return r, err
 	}
 	r.Survives = as.RingSurvival(nodes, as.member.Voters())
+	receivers, _ := known.receivers(nodes)
+	r.Survives.Stores = as.RingSurvival(receivers, as.member.Voters()).Stores
 	nothing := r.Survives.Data // what it says of data while nothing is kept
 	r.Survives.Data = ""
 	seen := map[string]bool{}

@@ -171,6 +171,9 @@ func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost
 			r.Stores, r.Survives.Stores, r.Survives.Commitment = storesRefused, place.SurviveLost, place.SurviveLost
 		}
 	}
+	if len(full) > 0 && r.Stores == storesRefused {
+		r.Survives.Commitment = place.SurviveLost
+	}
 	r.Quorum, r.Commits = r.Survives.Quorum != place.SurviveLost, r.Survives.Commitment != place.SurviveLost
 	if plan, err := place.Choose(as.topo.Placed(), as.policy.Wanted(nodes), []byte("what if")); err == nil && place.Survives(plan.Geometry, plan.Placement, live) == place.SurviveLost {
 		unsealed = 0 // sealing would not help
