@@ -66,12 +66,12 @@ func (d Disk) HotExcess() int64 {
 }
 
 // ForShards returns the room for new packs, place.NoRoom if there is none, or 0 if it is unknown.
-// Unsealed images count as room, because a full journal only shrinks by sealing.
+// Hot copies give way. Unsealed images count as room too, because a full journal only shrinks by sealing.
 func (d Disk) ForShards() int64 {
 	switch {
 	case d.Total <= 0:
 		return 0
-	case d.Spare()+d.Unsealed <= 0 || d.Free < d.Total/100:
+	case d.Spare()+d.Unsealed+d.Hot <= 0 || d.Free+d.Hot < d.Total/100:
 		return place.NoRoom
 	}
 	return d.Spare() + d.Unsealed + d.Hot

@@ -45,3 +45,11 @@ func TestShardsNeverCostAStore(t *testing.T) {
 		}
 	}
 }
+
+// A burst of images turns into hot copies faster than they are evicted.
+func TestHotCopiesDoNotMakeADiskFull(t *testing.T) {
+	d := Disk{Total: 1000 << 20, Free: 110 << 20, Hot: 40 << 20, IsFirst: true}
+	if got := d.ForShards(); got != 30<<20 {
+		t.Errorf("got room for %d bytes, want that of the hot copies above the journal's room", got)
+	}
+}
