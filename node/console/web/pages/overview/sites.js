@@ -189,7 +189,7 @@ function advice(report) {
     report.unreadable.instances > 0 && "Keep these nodes running until the overview shows these images as protected.",
     !report.quorum && "Add a node at another site. A small witness that only votes is enough.",
     report.survives.data === "unknown" && "Stop no node until the overview shows no more repairs.",
-    report.full !== undefined && `Free space on the first disk of ${named("node", report.full)}.`,
+    Array.isArray(report.full) && `Free space on the first disk of ${named("node", report.full)}.`,
     report.room?.short === true && "Add disks at the sites that stay up.",
     report.stores === "refused" && !report.room && "Add a node that can take the second copy of new images.",
     report.quorum && !report.commits && "Check that scanners have room to keep their images for a while.",
