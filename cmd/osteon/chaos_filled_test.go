@@ -19,15 +19,20 @@ import (
 type filledFleet struct {
 	*fleet
 	volumes []*volume
+	bytes   int64 // of each volume
 	studies int
 }
 
-func startFilledFleet(t *testing.T, perSite int) *filledFleet {
+// loadedBytes is the size of a volume under load. In 85 seconds the load sends about 160 MB, of which
+// each node must keep a copy. A volume of volumeBytes has less than that left for images.
+const loadedBytes = 4 * volumeBytes
+
+func startFilledFleet(t *testing.T, perSite int, bytes int64) *filledFleet {
 	needNamespaces(t)
 	needLoopMounts(t)
-	dir, plan, f := t.TempDir(), seats(3, perSite), &filledFleet{}
+	dir, plan, f := t.TempDir(), seats(3, perSite), &filledFleet{bytes: bytes}
 	for i := range plan {
-		f.volumes = append(f.volumes, newVolume(t, filepath.Join(dir, plan[i].id)))
+		f.volumes = append(f.volumes, newVolumeOf(t, filepath.Join(dir, plan[i].id), bytes))
 		plan[i].configure = func(c *config.Config, _ *host) { c.Seal.Quiet = 0 }
 	}
 	f.fleet = startFleetIn(t, dir, plan)
@@ -55,7 +60,7 @@ func (f *filledFleet) scan(studies int, at ...*testNode) {
 // fill adds ballast until each first disk is 80 % full. Hot copies give way, so they count as free.
 func (f *filledFleet) fill() {
 	for i, v := range f.volumes {
-		for left := 20 - 100*journalBytes(f.t, f.nodes[i])/volumeBytes; ; {
+		for left := 20 - 100*journalBytes(f.t, f.nodes[i])/f.bytes; ; {
 			v.fill(uint64(max(left, 7))) // the node evicts up to 10 %
 			if left >= 7 {
 				break
@@ -66,7 +71,7 @@ func (f *filledFleet) fill() {
 				f.mustStore(f.nodes[i], noiseInstance(0, i+1, int(before), 100, 1))
 				return journalBytes(f.t, f.nodes[i]) < before
 			})
-			left = 20 - 100*journalBytes(f.t, f.nodes[i])/volumeBytes
+			left = 20 - 100*journalBytes(f.t, f.nodes[i])/f.bytes
 		}
 	}
 }
@@ -85,7 +90,7 @@ func (f *filledFleet) wantCare(studies int, at ...*testNode) {
 }
 
 func TestChaosSiteDownWithFilledDisks(t *testing.T) {
-	f := startFilledFleet(t, 2)
+	f := startFilledFleet(t, 2, volumeBytes)
 	f.scan(250, f.nodes...) // a half of each node's shards is more than the room for images
 	f.fill()
 	f.kill(f.site("c")...)
@@ -94,7 +99,7 @@ func TestChaosSiteDownWithFilledDisks(t *testing.T) {
 }
 
 func TestChaosLargeDiskLost(t *testing.T) {
-	f := startFilledFleet(t, 1)
+	f := startFilledFleet(t, 1, volumeBytes)
 	a, large := f.members["a1"], newVolume(t, filepath.Join(f.dir, "large"))
 	t.Cleanup(func() { f.kill(a.testNode) }) // before the volume is unmounted
 	f.osteon(a, "disk", "add", large.dir, "--dir", a.Dir)
@@ -141,7 +146,7 @@ func (f *filledFleet) rideOut(t *testing.T, warning string, damage, meanwhile, m
 }
 
 func TestChaosLinkLostWithFilledDisks(t *testing.T) {
-	f := startFilledFleet(t, 1)
+	f := startFilledFleet(t, 1, loadedBytes)
 	f.rideOut(t, "relays their traffic",
 		func(n *testNode) { f.cut([]*testNode{n}, others(f.nodes, n)[:1]) },
 		func(n *testNode) {
@@ -155,7 +160,7 @@ func TestChaosUDPLostWithFilledDisks(t *testing.T) {
 		chain in { type filter hook input priority 0; meta l4proto udp drop; }
 	}
 	`
-	f := startFilledFleet(t, 1)
+	f := startFilledFleet(t, 1, loadedBytes)
 	nft := func(n *testNode, rules string) { f.members[n.ID].host.must(t, rules, "nft", "-f", "-") }
 	f.rideOut(t, "UDP is blocked",
 		func(n *testNode) {
@@ -190,7 +195,7 @@ func TestChaosUDPLostWithFilledDisks(t *testing.T) {
 // The leader's file system takes no write for 30 seconds, as in a storage failover. The other nodes
 // refuse nothing, and the same process serves again afterwards.
 func TestChaosStorageFailover(t *testing.T) {
-	f := startFilledFleet(t, 1)
+	f := startFilledFleet(t, 1, loadedBytes)
 	f.scan(6, f.nodes...)
 	f.fill()
 	f.row(t, 100, func(r *fault) {

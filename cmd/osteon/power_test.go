@@ -164,8 +164,13 @@ const volumeBytes = 1 << 30 // sparse: only what is written takes room
 // test process dies before that.
 func newVolume(t *testing.T, dir string) *volume {
 	t.Helper()
+	return newVolumeOf(t, dir, volumeBytes)
+}
+
+func newVolumeOf(t *testing.T, dir string, bytes int64) *volume {
+	t.Helper()
 	v := &volume{t: t, image: dir + ".ext4", dir: dir}
-	for _, err := range []error{os.Mkdir(dir, 0o700), os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, volumeBytes)} {
+	for _, err := range []error{os.Mkdir(dir, 0o700), os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, bytes)} {
 		if err != nil {
 			t.Fatal(err)
 		}
