@@ -104,6 +104,34 @@ test("the viewer scrolls, windows, zooms and plays", async (t) => {
   await image(page, "1 of 3").waitFor();
 });
 
+test("an image at rest is shown without loss, and never over its successor", async (t) => {
+  const page = await openStudy(t);
+  const stage = page.getByRole("application");
+  const isLossless = (request) => request.headers().accept === "image/png";
+  const path = (number) => `/instances/${ct.series}.${number}/rendered`;
+  // Compares the canvas with the node's PNG of an image.
+  const shows = (url) => page.locator("canvas").evaluate(async (canvas, address) => {
+    const bitmap = await createImageBitmap(await (await fetch(`${address}&accept=image/png`)).blob());
+    const [wanted, seen] = [bitmap, canvas].map((source) => {
+      const context = new OffscreenCanvas(bitmap.width, bitmap.height).getContext("2d");
+      context.drawImage(source, 0, 0);
+      return context.getImageData(0, 0, bitmap.width, bitmap.height).data;
+    });
+    return wanted.every((value, i) => value === seen[i]);
+  }, url);
+
+  await page.route(`**${path(2)}*`, (route) => (isLossless(route.request()) ? undefined : route.continue())); // never answered
+  const held = page.waitForRequest((request) => isLossless(request) && request.url().includes(path(2)));
+  await stage.press("ArrowDown");
+  const overtaken = await held;
+  const dropped = page.waitForEvent("requestfailed", (request) => request === overtaken);
+  const last = page.waitForRequest((request) => isLossless(request) && request.url().includes(path(12)));
+  await stage.press("End");
+  await dropped;
+  const url = (await last).url();
+  await eventually("the screen equals the PNG", () => shows(url));
+});
+
 test("a failed image is never replaced by its neighbour", async (t) => {
   const page = await openStudy(t);
   const last = `**/instances/${ct.series}.12/rendered*`;

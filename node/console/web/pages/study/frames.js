@@ -64,6 +64,28 @@ export function joined(stacks) {
   };
 }
 
+/**
+ * @param {Levels | null} levels
+ * @returns {string | null}
+ */
+function windowOf(levels) {
+  return levels && `${levels.center},${levels.width},linear-exact`;
+}
+
+/**
+ * @param {Picture} picture
+ * @param {"image/jpeg" | "image/png"} type
+ * @param {string | null} window
+ * @param {{signal: AbortSignal, background?: boolean}} options
+ * @returns {Promise<Rendered>}
+ */
+async function render({ instance, path, side = instance.side > sideMax ? sideMax : 0 }, type, window, options) {
+  const query = { window, viewport: side ? `${side},${side}` : null, quality: type === "image/jpeg" && quality, iccprofile: "yes" };
+  const response = await send("GET", path, null, { ...options, query, headers: { Accept: type } });
+  const caption = Object.fromEntries(new URLSearchParams(response.headers.get("Osteon-Caption") ?? ""));
+  return { blob: await response.blob(), caption };
+}
+
 export class Frames {
   /** @type {Map<string, {image: Promise<Rendered>, size: number}>} the least recently used comes first */
   #cache = new Map();
@@ -89,12 +111,24 @@ export class Frames {
    * @returns {Promise<Rendered>}
    */
   get(index, levels, background) {
-    const window = levels && `${levels.center},${levels.width},linear-exact`;
+    const window = windowOf(levels);
     const key = `${index} ${window}`;
     const entry = this.#cache.get(key) ?? { size: 0, image: this.#fetch(key, index, window, background) };
     this.#cache.delete(key);
     this.#cache.set(key, entry);
     return entry.image;
+  }
+
+  /**
+   * Fetches an image without the loss of JPEG. It is several times as large, so it is not kept.
+   * @param {number} index
+   * @param {Levels | null} levels
+   * @param {AbortSignal} signal
+   * @returns {Promise<Rendered>}
+   */
+  lossless(index, levels, signal) {
+    const options = { signal: AbortSignal.any([signal, this.signal]), background: true };
+    return render(this.stack.at(index), "image/png", windowOf(levels), options);
   }
 
   /**
@@ -126,18 +160,10 @@ export class Frames {
    * @returns {Promise<Rendered>}
    */
   async #fetch(key, index, window, background) {
-    const { instance, path, side = instance.side > sideMax && sideMax } = this.stack.at(index);
-    const viewport = side && `${side},${side}`;
     try {
-      const response = await send("GET", path, null, {
-        query: { window, viewport, quality, iccprofile: "yes" },
-        headers: { Accept: "image/jpeg" },
-        signal: this.signal,
-        background,
-      });
-      const blob = await response.blob();
-      this.#account(key, blob.size);
-      return { blob, caption: Object.fromEntries(new URLSearchParams(response.headers.get("Osteon-Caption") ?? "")) };
+      const rendered = await render(this.stack.at(index), "image/jpeg", window, { signal: this.signal, background });
+      this.#account(key, rendered.blob.size);
+      return rendered;
     } catch (error) {
       this.#cache.delete(key);
       throw error;

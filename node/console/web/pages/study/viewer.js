@@ -14,7 +14,7 @@ import { Frames } from "./frames.js";
 import { listen, shortcuts } from "./gestures.js";
 import { applyLocally, dragged, presetsForCT, startingWindow, windowText } from "./levels.js";
 
-/** @import {Turn} from "./caption.js" */
+/** @import {Caption, Turn} from "./caption.js" */
 /** @import {Dataset, Instance} from "./dicomweb.js" */
 /** @import {Stack} from "./frames.js" */
 /** @import {Tool} from "./gestures.js" */
@@ -29,6 +29,8 @@ const prefetchAhead = 16;
 const prefetchBehind = 4;
 // Prefetching waits this long after a change of the window, since a drag makes many changes.
 const windowRestMillis = 250;
+// An image that has been on the screen for this long is fetched again, without loss.
+const sharpenMillis = 600;
 const defaultRate = 15;
 /** @type {[Tool, string][]} */
 const tools = [["scroll", "Scroll"], ["window", "Window"], ["zoom", "Zoom"], ["pan", "Pan"]];
@@ -47,6 +49,8 @@ export class Viewer {
   drawing = false;
   playTimer = 0;
   prefetchTimer = 0;
+  sharpenTimer = 0;
+  sharpening = new AbortController();
   /** @type {{of: Instance, set: Promise<Dataset | undefined>} | undefined} */
   header;
 
@@ -221,6 +225,7 @@ export class Viewer {
     fill(this.playButton, icon(playing ? "pause" : "play"), playing ? "Pause" : "Play");
     clearTimeout(this.playTimer);
     if (playing) this.advance(performance.now());
+    else if (!this.drawing) this.sharpenSoon();
   }
 
   /**
@@ -260,15 +265,49 @@ export class Viewer {
     this.stage.append(this.waiting);
     while (!this.signal.aborted && !this.isCurrent()) {
       const wanted = { index: this.index, window: this.window, turn: this.turn };
+      this.stopSharpening();
       const windowChanged = this.shown !== null && this.shown.window !== wanted.window;
       const painted = await this.paint(wanted);
       this.shown = wanted;
       this.present();
+      this.sharpenSoon();
       clearTimeout(this.prefetchTimer);
       if (painted) this.prefetchTimer = setTimeout(() => this.prefetch(), windowChanged ? windowRestMillis : 0);
     }
     this.waiting.remove();
     this.drawing = false;
+  }
+
+  /** Replaces the JPEG on the screen if the user rests on it. The JPEG stays if that fails. */
+  sharpenSoon() {
+    this.stopSharpening();
+    const { shown, sharpening: { signal } } = this;
+    if (!shown || this.playing || this.canvas.hidden) return;
+    const sharpen = async () => {
+      const { blob, caption } = await this.frames.lossless(shown.index, shown.window?.local ? null : shown.window, signal);
+      const image = await createImageBitmap(blob);
+      if (!signal.aborted) this.show(image, caption, shown);
+      image.close();
+    };
+    this.sharpenTimer = setTimeout(() => sharpen().catch(() => undefined), sharpenMillis);
+  }
+
+  stopSharpening() {
+    clearTimeout(this.sharpenTimer);
+    this.sharpening.abort();
+    this.sharpening = new AbortController();
+  }
+
+  /**
+   * @param {ImageBitmap} image
+   * @param {Caption} caption
+   * @param {Wanted} wanted
+   */
+  show(image, caption, { window, turn }) {
+    const context = drawImage(this.canvas, image, caption, turn);
+    this.canvas.hidden = false;
+    fill(this.caption, captionView(caption, turn));
+    if (window?.local) applyLocally(context, window);
   }
 
   /** @returns {boolean} whether the screen shows the wanted image */
@@ -284,11 +323,8 @@ export class Viewer {
     try {
       const { blob, caption } = await this.frames.get(index, window?.local ? null : window, this.playing);
       const image = await createImageBitmap(blob);
-      const context = drawImage(this.canvas, image, caption, turn);
-      this.canvas.hidden = false;
-      fill(this.caption, captionView(caption, turn));
+      this.show(image, caption, { index, window, turn });
       image.close();
-      if (window?.local) applyLocally(context, window);
     } catch (error) {
       if (this.signal.aborted) return false;
       this.canvas.hidden = true; // the previous image must not stand under this image's number
