@@ -191,8 +191,9 @@ var rooms = map[string]int{
 
 	"dicomsvc/codec/codectest": 0,
 
-	"cmd/osteon/internal/openjpeg":     33,
-	"dicomsvc/dicomweb/internal/remux": 0,
+	"cmd/osteon/internal/openjpeg":      33,
+	"dicomsvc/dicomweb/internal/remux":  0,
+	"dicomsvc/dicomweb/internal/coding": 0,
 
 	"dicomsvc/parse":    0,
 	"dicomsvc/textfile": 0,

@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"osteon/dicomsvc/dicom"
@@ -146,21 +147,23 @@ func mediaMatches(pattern, media string) bool {
 
 // gzipAccepted tells whether the answer may be compressed with gzip.
 func gzipAccepted(r *http.Request) bool {
-	accepted := false
-	for _, entry := range strings.Split(strings.Join(r.Header.Values("Accept-Encoding"), ","), ",") {
+	if weight := codingWeight(r, "gzip", "x-gzip"); weight >= 0 {
+		return weight > 0
+	}
+	return codingWeight(r, "*") > 0
+}
+
+// codingWeight returns the weight that Accept-Encoding gives a coding by one of its names, or -1.
+func codingWeight(r *http.Request, names ...string) int {
+	for entry := range strings.SplitSeq(strings.Join(r.Header.Values("Accept-Encoding"), ","), ",") {
 		coding, params, _ := strings.Cut(entry, ";")
-		coding = strings.ToLower(strings.TrimSpace(coding))
-		if coding != "gzip" && coding != "x-gzip" && coding != "*" {
+		if !slices.Contains(names, strings.ToLower(strings.TrimSpace(coding))) {
 			continue
 		}
-		quality := 1000
 		if name, value, _ := strings.Cut(strings.TrimSpace(params), "="); strings.EqualFold(strings.TrimSpace(name), "q") {
-			quality = parseQuality(strings.TrimSpace(value))
+			return max(0, parseQuality(strings.TrimSpace(value)))
 		}
-		if coding != "*" {
-			return quality > 0
-		}
-		accepted = quality > 0
+		return 1000
 	}
-	return accepted
+	return -1
 }

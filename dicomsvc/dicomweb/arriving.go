@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"net/http"
 
 	"osteon/dicomsvc"
@@ -49,10 +50,15 @@ func sendArriving(s *Server, w http.ResponseWriter, r *request) *problem {
 	if err != nil {
 		return failure(err)
 	}
-	a := arrivalSender{s, w, r, &partWriter{boundary: boundary, inner: mediaDICOM}, &lateHeader{w: w, status: http.StatusOK}}
+	body := s.encoded(w, r, math.MaxInt64)
+	defer body.free()
+	a := arrivalSender{s, body, r, &partWriter{boundary: boundary, inner: mediaDICOM}, &lateHeader{w: body, status: http.StatusOK}}
 	w.Header().Set("Content-Type", a.parts.contentType())
 	w.Header().Set("Cache-Control", "no-store")
 	bad, err := a.sendAll()
+	if err == nil && bad == nil {
+		err = body.Close()
+	}
 	switch {
 	case err == nil && bad == nil:
 		return nil

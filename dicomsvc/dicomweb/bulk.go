@@ -57,6 +57,7 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 		defer obj.Close()
 		body = s.bulkPayload(obj, el, in.TransferSyntaxUID)
 	}
+	r.native = body.size
 	w.Header().Set("Content-Disposition", "attachment")
 	if form.multipart {
 		return s.sendBulkPart(w, r, in, body)

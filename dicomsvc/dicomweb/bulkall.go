@@ -106,6 +106,9 @@ func (b *bulkList) plan() *problem {
 			if bad != nil {
 				return bad
 			}
+			if media == mediaOctets && v.el.Bulk != nil {
+				b.r.native += max(0, v.el.Bulk.Length)
+			}
 			if values++; values == 1 {
 				b.inner = media
 			}

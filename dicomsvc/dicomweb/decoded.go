@@ -34,7 +34,9 @@ func (p *pixels) settle(r *request, form offer, count, n int) offer {
 	if form.syntax == p.syntax {
 		return form
 	}
-	if _, err := p.body(r, form, n); errors.Is(err, pixel.ErrUnsupportedSyntax) || errors.Is(err, pixel.ErrMalformed) {
+	if body, err := p.body(r, form, n); err == nil {
+		p.settled = &body
+	} else if errors.Is(err, pixel.ErrUnsupportedSyntax) || errors.Is(err, pixel.ErrMalformed) {
 		p.opaque = true
 		if stored, ok := r.accept.choose(p.offers(count)); ok {
 			return stored
@@ -47,6 +49,10 @@ func (p *pixels) settle(r *request, form offer, count, n int) offer {
 func (p *pixels) body(r *request, form offer, n int) (payload, error) {
 	if form.syntax == p.syntax {
 		return p.payload(n)
+	}
+	if first := p.settled; first != nil {
+		p.settled = nil
+		return *first, nil
 	}
 	if p.image == nil {
 		header, err := p.headerOf(r)

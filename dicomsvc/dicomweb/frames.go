@@ -21,6 +21,8 @@ type pixels struct {
 	width  int          // of the words whose bytes are swapped; 1: none
 	image  *pixel.Image // once a frame was decoded
 	opaque bool         // frames turned out not to be decodable
+	// settled is the first frame as settle has recoded it. The next call of body takes it.
+	settled *payload
 }
 
 // find returns the instance that the path names.
@@ -121,6 +123,9 @@ func (p *pixels) send(w http.ResponseWriter, r *request, list []int) *problem {
 		frame = list[0]
 	}
 	form = p.settle(r, form, count, frame)
+	if isNative(form.syntax) {
+		r.native = p.in.Size / int64(p.table.Len()) * int64(count)
+	}
 	if form.multipart {
 		return p.sendParts(w, r, form, list, count)
 	}

@@ -90,6 +90,12 @@ const (
 	// lateBytes is how much of a streamed body is held back until the first bytes were read: more than a part
 	// header and file meta information, less than any image.
 	lateBytes = 8 << 10
+	// shortAnswerBytes is the most that is compressed to its end, even if the client turns out to be fast.
+	shortAnswerBytes = 16 << 20
+	// packersMax bounds the answers whose pixels are being compressed, at up to 4 MB each. Others stay plain.
+	packersMax = 32
+	// linesBytes bounds the memory for the speeds of clients. It holds some thousands.
+	linesBytes = 1 << 20
 	// inlineBytesMax is the longest binary value sent inside metadata; longer ones get a BulkDataURI.
 	inlineBytesMax = 1 << 10
 	// copyBytes is the buffer through which frames and bulk values are copied.

@@ -64,7 +64,8 @@ func (s *Server) sendPayload(w http.ResponseWriter, r *request, contentType, eta
 	off, n, status := int64(0), body.size, http.StatusOK
 	if body.ranges {
 		h.Set("Accept-Ranges", "bytes")
-		if spec := r.Header.Get("Range"); spec != "" && (r.Header.Get("If-Range") == "" || r.Header.Get("If-Range") == etag) {
+		held := strings.TrimPrefix(r.Header.Get("If-Range"), "W/") // the client may have decoded a Content-Encoding
+		if spec := r.Header.Get("Range"); spec != "" && (held == "" || held == etag) {
 			from, length, use, ok := parseRange(spec, body.size)
 			switch {
 			case !ok:
@@ -126,10 +127,15 @@ func (s *Server) stream(w http.ResponseWriter, r *request, status int, write fun
 		w.WriteHeader(status)
 		return nil
 	}
-	late := &lateHeader{w: w, status: status}
+	body := s.encoded(w, r, r.native)
+	defer body.free()
+	late := &lateHeader{w: body, status: status}
 	err := write(toClient{late})
 	if err == nil {
 		err = late.finish()
+	}
+	if err == nil {
+		err = body.Close()
 	}
 	switch {
 	case err == nil:

@@ -27,6 +27,7 @@ type plan struct {
 	zip    bool             // files in a ZIP
 	many   bool             // the instances belong to several studies
 	count  int
+	native int64 // as in request
 	first  *retrieve.Instance
 	etag   string
 	refuse map[string]int // instances that cannot be sent, by stored syntax
@@ -54,6 +55,9 @@ func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 				continue
 			}
 			p.forms[in.TransferSyntaxUID] = form
+		}
+		if isNative(form.syntax) && !p.zip {
+			p.native += in.Size
 		}
 		p.single = !form.multipart && !p.zip
 		fmt.Fprintf(hash, "%s %x %s\n", in.SOPInstanceUID, in.Revision(), form.syntax)
@@ -141,6 +145,7 @@ func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 	if notModified(w, r, p.etag) {
 		return nil
 	}
+	r.native = p.native
 	switch {
 	case p.single:
 		return s.retrieveOne(w, r, p)

@@ -23,6 +23,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomweb/internal/coding"
 	"osteon/dicomsvc/dicomweb/internal/remux"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
@@ -30,6 +31,7 @@ import (
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/memo"
 )
 
 // Config is what a Server is made of.
@@ -164,6 +166,10 @@ type Server struct {
 	largeFrames largeFrameGate
 	// movies holds the indexes of repacked videos.
 	movies *remux.Cache
+	// lines remembers how fast the recent clients were.
+	lines memo.Cache[lineKey, *coding.Line]
+	// packing counts the answers that hold a compressor.
+	packing *semaphore.Weighted
 	// listening holds a token for every subscriber that is connected.
 	listening chan struct{}
 
@@ -190,6 +196,7 @@ func newServer(cfg Config, a archive) *Server {
 	return &Server{
 		cfg: cfg, archive: a, log: log, draining: make(chan struct{}), painters: make(chan struct{}, paintersMax), listening: make(chan struct{}, listenersMax), assembling: make(chan struct{}, assembliesMax),
 		overlapping: semaphore.NewWeighted(overlappingMax),
+		packing:     semaphore.NewWeighted(packersMax),
 		largeFrames: make(largeFrameGate, largeFramesMax),
 		movies:      remux.NewCache(),
 		zippers: sync.Pool{New: func() any {
@@ -214,6 +221,8 @@ type request struct {
 
 	confirmed bool // query.Selection.Confirmed, for every listing of the request
 	uncounted bool // recordUnsent must list again if the request fails
+	// native estimates the bytes of uncompressed pixels and data sets that stream will send.
+	native int64
 }
 
 // selection names what the path names.
@@ -436,10 +445,14 @@ type toClient struct{ w io.Writer }
 
 func (c toClient) Write(p []byte) (int, error) {
 	n, err := c.w.Write(p)
+	return n, asPeerError(err)
+}
+
+func asPeerError(err error) error {
 	if err != nil {
 		err = fmt.Errorf("%w: %w", errPeer, err)
 	}
-	return n, err
+	return err
 }
 
 // boundary returns a multipart boundary that no object holds: 128 random bits.

@@ -88,7 +88,7 @@ func (s *Servers) webServer() (*http.Server, error) {
 func newHTTPServer(h http.Handler) *http.Server {
 	return &http.Server{
 		Handler: h, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout,
-		MaxHeaderBytes: httpHeaderBytesMax, ErrorLog: log.New(discard{}, "", 0),
+		MaxHeaderBytes: httpHeaderBytesMax, ErrorLog: log.New(discard{}, "", 0), ConnContext: withLineRate,
 	}
 }
 

@@ -1,0 +1,114 @@
+package dicomweb
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomweb/internal/coding"
+	"osteon/erasure/memo"
+)
+
+// This file decides whether uncompressed pixels get a Content-Encoding.
+
+type lineRateKey struct{}
+
+// WithLineRate returns the context for a connection that leads straight to its client. rate returns
+// the bytes a second that the connection has been seen to carry. A fast one gets uncompressed pixels
+// sooner than a Server would find out by itself.
+func WithLineRate(ctx context.Context, rate func() int64) context.Context {
+	return context.WithValue(ctx, lineRateKey{}, rate)
+}
+
+// A lineKey tells clients apart. It grants nothing, so it may trust a proxy's header.
+type lineKey struct{ name, from, forwarded string }
+
+// isNative reports whether a transfer syntax leaves the pixels uncompressed.
+func isNative(syntax string) bool {
+	s := dicom.SyntaxOf(syntax)
+	return !s.Encapsulated && !s.Deflated
+}
+
+// An encodedWriter is an answer in the coding that suits its client.
+type encodedWriter struct {
+	http.ResponseWriter
+	server *Server
+	line   *coding.Line // nil if the answer stays plain in any case
+	choose func() string
+	body   *coding.Writer // nil until the header is written
+}
+
+// encoded returns the writer for an answer with about so many uncompressed bytes. The caller defers
+// free, and calls Close after a whole answer. A range stays plain, because it counts the plain bytes.
+func (s *Server) encoded(w http.ResponseWriter, r *request, native int64) *encodedWriter {
+	e := &encodedWriter{ResponseWriter: w, server: s}
+	if native <= lateBytes {
+		return e
+	}
+	w.Header().Add("Vary", "Accept-Encoding")
+	gzip, zstd := gzipAccepted(r.Request), codingWeight(r.Request, coding.Zstd) > 0
+	if !gzip && !zstd || r.Header.Get("Range") != "" {
+		return e
+	}
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	key := lineKey{r.who.Name, host, r.Header.Get("X-Forwarded-For") + r.Header.Get("Forwarded") + r.Header.Get("X-Real-Ip")}
+	if rate, ok := r.Context().Value(lineRateKey{}).(func() int64); ok && key.forwarded == "" && rate() >= coding.FastRate {
+		return e
+	}
+	e.line = s.lines.Add(memo.Limits{Bytes: linesBytes}, key, new(coding.Line), 256+len(key.name)+len(key.forwarded))
+	e.choose = func() string { return e.line.Choose(gzip, zstd, native <= shortAnswerBytes, s.cfg.Now()) }
+	return e
+}
+
+func (e *encodedWriter) WriteHeader(status int) {
+	defer e.ResponseWriter.WriteHeader(status)
+	if e.line == nil {
+		return
+	}
+	s, h, name := e.server, e.Header(), e.choose()
+	if name != coding.Plain && !s.packing.TryAcquire(1) {
+		return
+	}
+	e.body = coding.NewWriter(e.ResponseWriter, name, e.line, s.cfg.Now, func() { s.packing.Release(1) })
+	if name == coding.Plain {
+		return
+	}
+	h.Set("Content-Encoding", name)
+	h.Set("X-Accel-Buffering", "no") // nginx would take the answer at once, and hide a slow client
+	h.Del("Content-Length")
+	if tag := h.Get("ETag"); strings.HasPrefix(tag, `"`) {
+		h.Set("ETag", weak(tag))
+	}
+}
+
+func (e *encodedWriter) free() {
+	if e.body != nil {
+		e.body.Free()
+	}
+}
+
+func (e *encodedWriter) Write(p []byte) (int, error) {
+	if e.body == nil {
+		return e.ResponseWriter.Write(p)
+	}
+	return e.body.Write(p)
+}
+
+// FlushError is how http.ResponseController flushes.
+func (e *encodedWriter) FlushError() error {
+	if e.body != nil {
+		if err := e.body.Flush(); err != nil {
+			return err
+		}
+	}
+	return http.NewResponseController(e.ResponseWriter).Flush()
+}
+
+func (e *encodedWriter) Close() error {
+	if e.body == nil {
+		return nil
+	}
+	return asPeerError(e.body.Close())
+}
