@@ -146,11 +146,14 @@ type replication struct {
 	sum      uint32
 	note     []byte
 
-	order   []place.Node               // whom to ask, best first
-	waiting []place.Node               // of these, who was not asked yet
-	again   []place.Node               // of these, whose connection failed and who may be asked once more
-	running map[place.NodeID]time.Time // since when
+	order   []place.Node // whom to ask, best first
+	waiting []place.Node // of these, who was not asked yet
+	again   []place.Node // of these, whose connection failed and who may be asked once more
+	running map[place.NodeID]*attempt
 	results chan partnerResult
+
+	lastStart time.Time // of the newest attempt
+	hasHedged bool      // a further node was asked although a copy moved
 }
 
 type partnerResult struct {
@@ -162,21 +165,22 @@ type partnerResult struct {
 // acknowledgement rule when nobody is left or the wait is over. Half of the wait is all that other sites have for
 // themselves: then a node of this site is asked too, so that a silent cut through many of them ends with a copy here
 // and not with a refusal. Before a refusal, whoever gossip still holds for alive is asked again: a connection to a node
-// that was started again, or that a dying leader took along, breaks once.
+// that was started again, or that a dying leader took along, breaks once. No refusal comes while a copy still moves.
 func (r *replication) settle(ctx context.Context, order []place.Node, first *partner) (Acked, error) {
 	cfg := r.store.cfg.Ack
 	self := r.store.cfg.Self
 	acked := Acked{Holders: []place.NodeID{self}}
 	r.results = make(chan partnerResult, len(order)+1)
 	r.order, r.waiting = order, slices.Clone(order)
-	r.running = map[place.NodeID]time.Time{}
+	r.running = map[place.NodeID]*attempt{}
+	defer r.dropSlow()
 	if plant.Is(plant.PartnerNotAwaited) && first != nil {
 		acked.Holders = append(acked.Holders, first.node.ID)
 		return acked, nil
 	}
 	if first != nil {
 		r.waiting = r.waiting[1:]
-		r.running[first.node.ID] = r.store.cfg.Now()
+		r.follow(first)
 		go func() { // ends when the partner does: it answers or is abandoned
 			r.results <- partnerResult{node: first.node, err: first.wait()}
 		}()
@@ -202,7 +206,12 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		}
 		select {
 		case res := <-r.results:
+			isOutrun := r.running[res.node.ID].isOutrun
 			delete(r.running, res.node.ID)
+			if res.err != nil && isOutrun {
+				r.again = append(r.again, res.node)
+				continue
+			}
 			if res.err != nil {
 				r.store.suspect(res.node.ID)
 				r.store.cfg.Log.Warn("copy at partner failed", "node", res.node.ID, "err", res.err)
@@ -224,7 +233,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 			}
 		case <-slow.C:
 			r.blameLate()
-			if !r.startNext() && r.mayAskAgain() {
+			if r.dropOutrun(); r.mayHedge() && !r.startNext() && r.mayAskAgain() {
 				r.askAgain()
 				r.startNext()
 			}
@@ -236,7 +245,10 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				r.startHere()
 			}
 		case <-deadline.C:
-			return r.decide(acked, sameSite)
+			if result, err := r.decide(acked, sameSite); err == nil || len(r.moving(cfg.Wait-cfg.Wait/answerShare)) == 0 {
+				return result, err
+			}
+			deadline.Reset(cfg.Wait / answerShare)
 		case <-ctx.Done():
 			return Acked{}, fmt.Errorf("wait for a second copy: %w", ctx.Err())
 		}
@@ -282,8 +294,8 @@ func (r *replication) startHere() {
 
 // blameLate notes who has been asked for a while and has not answered.
 func (r *replication) blameLate() {
-	for id, since := range r.running {
-		if r.store.cfg.Now().Sub(since) >= r.store.cfg.Ack.SecondAfter*9/10 {
+	for id, a := range r.running {
+		if r.store.cfg.Now().Sub(a.since) >= r.store.cfg.Ack.SecondAfter*9/10 {
 			r.store.late(id)
 		}
 	}
@@ -309,19 +321,20 @@ func (r *replication) decide(acked Acked, sameSite bool) (Acked, error) {
 
 // start copies the committed instance from this node's journal to node.
 func (r *replication) start(node place.Node) {
-	r.running[node.ID] = r.store.cfg.Now()
+	p := r.store.startPartner(r.ctx, node)
+	r.follow(p)
 	go func() { // ends with the copy, which the append's context and the partner's deadlines bound
-		r.results <- partnerResult{node: node, err: r.copy(node)}
+		r.results <- partnerResult{node: node, err: r.copy(p)}
 	}()
 }
 
-func (r *replication) copy(node place.Node) error {
+func (r *replication) copy(p *partner) error {
 	object, err := r.store.journal.OpenObject(r.key)
 	if err != nil {
+		p.abandon()
 		return fmt.Errorf("read own journal: %w", err)
 	}
 	defer object.Close()
-	p := r.store.startPartner(r.ctx, node)
 	read := crc32.New(castagnoli)
 	if err := p.copy(object, read); err != nil {
 		return err

@@ -244,7 +244,7 @@ func openStores(t testing.TB, layout string, ack Ack) *testMesh {
 	for i, s := range m.nodes {
 		s.Store, err = Open(Config{
 			FS: fs, Dir: fmt.Sprint(i), Ring: ringID, Self: s.node.ID, Site: s.node.Site, Disk: s.node.Disk, Vault: keys,
-			Mesh: meshOf{m, s}, Ack: ack, Topology: m.topology,
+			Mesh: meshOf{m, s}, Ack: ack, Topology: m.topology, PeersReport: func() bool { return true },
 			Journal: JournalLimits{SegmentBytes: 32 << 20},
 			Held: func(journal.Key, []byte, place.NodeID) {
 				s.mu.Lock()

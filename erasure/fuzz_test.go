@@ -218,6 +218,7 @@ func FuzzShardFrames(f *testing.F) {
 	f.Add(byte(1), readFrame(h, -1, 1<<31))
 	f.Add(byte(2), appendFrames(journal.Key{1}, []byte("data of an object"), []byte("note")))
 	f.Add(byte(2), []byte{appendVersion, opAbort, 0, 0, 0, 0, opData, 255, 255, 255, 255})
+	f.Add(byte(2), append([]byte{appendVersionReports}, appendFrames(journal.Key{2}, []byte("data"), nil)[1:]...))
 	f.Add(byte(3), append([]byte{journalReadVersion, 1}, make([]byte, journalReadRequest-2)...))
 	sum := sumRequest{at: shardAddress{pack: h.Pack, encode: h.Encode, index: 0}, geometry: h.Geometry, have: []int{1, 2}, length: 256,
 		read: []int{1}, nodes: []place.NodeID{store.cfg.Self}}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"time"
 
 	"osteon/erasure/journal"
 	"osteon/raft/link"
@@ -19,6 +20,7 @@ const (
 	answerFull      = 2
 	answerMismatch  = 3
 	answerMalformed = 4
+	answerArriving  = 5
 )
 
 var errProtocol = errors.New("append stream: malformed frame")
@@ -27,10 +29,12 @@ var errProtocol = errors.New("append stream: malformed frame")
 // its own segment key, and each commit is answered after this node's fsync.
 func (s *Store) serveAppend(ctx context.Context, st link.Stream) {
 	defer st.Close()
-	in := &holding{store: s, stream: st, r: bufio.NewReaderSize(st, frameHeadBuffer)}
+	in := &holding{store: s, stream: st}
+	in.r = bufio.NewReaderSize(in, frameHeadBuffer)
 	in.parcels.send = in.write
 	defer in.forget()
-	if version, err := in.r.ReadByte(); err != nil || version != appendVersion {
+	version, err := in.r.ReadByte()
+	if in.reports = version == appendVersionReports; err != nil || version != appendVersion && !in.reports {
 		return
 	}
 	for ctx.Err() == nil {
@@ -53,6 +57,10 @@ type holding struct {
 	failed  error           // the journal refused this object; the sender hears it at commit
 	sum     uint32
 	size    int64
+
+	reports  bool      // the sender wants to hear of progress
+	reported time.Time // of the last report, or of the object's first frame
+	arrived  int64     // about as many bytes as the object has so far
 }
 
 func (h *holding) forget() {
@@ -91,7 +99,7 @@ func (h *holding) next(ctx context.Context) error {
 
 func (h *holding) data(length int) error {
 	if h.writer == nil {
-		h.writer = h.store.journal.Begin()
+		h.writer, h.reported, h.arrived = h.store.journal.Begin(), h.store.cfg.Now(), 0
 		h.failed = h.store.Ready() // the bytes of a refused object are read and thrown away
 	}
 	for length > 0 {
@@ -148,7 +156,10 @@ func (h *holding) commit(ctx context.Context, length int) error {
 		}
 	}
 	h.forget()
-	text = text[:min(len(text), remoteTextMax)]
+	return h.answer(status, []byte(text[:min(len(text), remoteTextMax)]))
+}
+
+func (h *holding) answer(status byte, text []byte) error {
 	answer := append([]byte{status, 0, 0}, text...)
 	binary.LittleEndian.PutUint16(answer[1:], uint16(len(text)))
 	if err := h.stream.SetWriteDeadline(h.store.cfg.Now().Add(appendIdle)); err != nil {

@@ -16,7 +16,7 @@ import (
 
 // The append stream (kind KindJournalAppend), sender to holder, little-endian:
 //
-//	version u8 = 1
+//	version u8 = 1 or 2
 //	frame*: op u8, length u32, payload
 //	  opData:   bytes of the object
 //	  opCommit: key [32], size u64, crc32c u32 over the object's bytes, note
@@ -24,8 +24,12 @@ import (
 //
 // The holder answers each opCommit after its fsync with: status u8 (0 = durable), length u16, text.
 // A stream carries any number of objects one after another.
+//
+// In version 2, the holder also reports while an object keeps arriving, at most five times a second.
+// A report has the form of an answer, with status 5 and the bytes so far as a u64 for its text.
 const (
-	appendVersion = 1
+	appendVersion        = 1
+	appendVersionReports = 2
 
 	opData   = 1
 	opCommit = 2
@@ -49,6 +53,11 @@ type partner struct {
 	queue  chan partnerMessage
 	dead   chan struct{} // closed when run ended
 	err    error         // valid once dead is closed
+
+	progress progress
+	// isPatient is set for a copy out of the journal, which keeps no sender waiting. It is given up
+	// only if it stops moving.
+	isPatient bool
 
 	failed bool // of the caller's goroutine: stalled or ended, takes no more
 }
@@ -90,6 +99,7 @@ func (p *partner) write(what *parcel) {
 
 // copy queues an object of this node's journal, which it writes to also, too. After an error the partner is given up.
 func (p *partner) copy(object *journal.Object, also io.Writer) error {
+	p.isPatient = true
 	to := &parcelWriter{send: func(what *parcel) error { p.write(what); return nil }}
 	defer to.drop()
 	if _, err := object.WriteTo(io.MultiWriter(also, to)); err != nil {
@@ -111,15 +121,23 @@ func (p *partner) send(m partnerMessage) {
 		return
 	default:
 	}
-	patience := time.NewTimer(p.store.cfg.Ack.SecondAfter)
+	span := p.store.cfg.Ack.SecondAfter
+	if p.isPatient {
+		span = p.store.cfg.Ack.Wait
+	}
+	patience := time.NewTicker(span)
 	defer patience.Stop()
-	select {
-	case p.queue <- m:
-	case <-p.dead:
-		p.failed = true
-	case <-patience.C:
-		p.failed = true
-		p.cancel()
+	for !p.failed {
+		select {
+		case p.queue <- m:
+			return
+		case <-p.dead:
+			p.failed = true
+		case <-patience.C:
+			if _, isMoving := p.progress.within(span, p.store.cfg.Now()); !isMoving || !p.isPatient {
+				p.abandon()
+			}
+		}
 	}
 }
 
@@ -191,6 +209,9 @@ func (p *partner) transfer(ctx context.Context, st link.Stream, first partnerMes
 			st.Close()
 		}
 	}()
+	answer := make(chan error, 1)
+	listen := time.AfterFunc(reportEvery, func() { answer <- p.readAnswer(st) }) // ends with the answer or the stream
+	defer listen.Stop()
 	if err := p.forward(st, first); err != nil {
 		return false, fmt.Errorf("%w: %w", errUnsent, err)
 	}
@@ -199,9 +220,13 @@ func (p *partner) transfer(ctx context.Context, st link.Stream, first partnerMes
 		case opData:
 			m.parcel.release()
 		case opAbort:
-			return true, nil
+			return listen.Stop(), nil // a listener would take the next object's answer
 		case opCommit:
-			return readAnswer(st)
+			if listen.Stop() {
+				answer <- p.readAnswer(st)
+			}
+			err := <-answer
+			return err == nil || errors.Is(err, errRefused), err
 		}
 		select {
 		case m = <-p.queue:
@@ -235,20 +260,30 @@ func writeFrame(st link.Stream, op byte, payload []byte) error {
 	return link.WriteParts(st, head[:], payload)
 }
 
-// readAnswer reads a holder's answer to opCommit; after an answer the stream is between objects.
-func readAnswer(r io.Reader) (answered bool, err error) {
-	var head [3]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return false, fmt.Errorf("read holder's answer: %w", err)
+// readAnswer reads a holder's reports, and then its answer to opCommit. After nil or errRefused, the
+// stream is between objects.
+func (p *partner) readAnswer(st link.Stream) error {
+	for {
+		var head [3]byte
+		if _, err := io.ReadFull(st, head[:]); err != nil {
+			return fmt.Errorf("read holder's answer: %w", err)
+		}
+		text := make([]byte, min(int(binary.LittleEndian.Uint16(head[1:])), remoteTextMax))
+		if _, err := io.ReadFull(st, text); err != nil {
+			return fmt.Errorf("read holder's answer: %w", err)
+		}
+		switch {
+		case head[0] == answerDurable:
+			return nil
+		case head[0] != answerArriving || len(text) != reportBytes:
+			return fmt.Errorf("%w (status %d): %s", errRefused, head[0], text)
+		}
+		now := p.store.cfg.Now()
+		p.progress.note(int64(binary.LittleEndian.Uint64(text)), now)
+		if err := st.SetDeadline(now.Add(appendIdle)); err != nil {
+			return err
+		}
 	}
-	text := make([]byte, min(int(binary.LittleEndian.Uint16(head[1:])), remoteTextMax))
-	if _, err := io.ReadFull(r, text); err != nil {
-		return false, fmt.Errorf("read holder's answer: %w", err)
-	}
-	if head[0] != 0 {
-		return true, fmt.Errorf("%w (status %d): %s", errRefused, head[0], text)
-	}
-	return true, nil
 }
 
 // streamPool keeps append streams that are between two objects, per peer.
@@ -271,7 +306,11 @@ func (s *Store) appendStream(ctx context.Context, node place.NodeID) (st link.St
 	if err != nil {
 		return nil, false, err
 	}
-	if _, err := st.Write([]byte{appendVersion}); err != nil {
+	version := byte(appendVersion)
+	if s.cfg.PeersReport != nil && s.cfg.PeersReport() {
+		version = appendVersionReports
+	}
+	if _, err := st.Write([]byte{version}); err != nil {
 		st.Close()
 		return nil, false, fmt.Errorf("open append stream: %w", err)
 	}

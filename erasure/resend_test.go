@@ -23,7 +23,7 @@ func TestLaterPartnerTakesAReplacedRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := replication{store: own.Store, ctx: t.Context(), key: key, size: int64(len(first)), sum: checksum(first)}
-	if err := r.copy(other.node); err != nil {
+	if err := r.copy(own.startPartner(t.Context(), other.node)); err != nil {
 		t.Fatal(err)
 	}
 	object, err := other.journal.OpenObject(key)

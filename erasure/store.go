@@ -49,6 +49,7 @@ const (
 // Ack is the acknowledgement rule (design P1). The zero value is the default rule.
 type Ack struct {
 	// Wait bounds the time from the last byte to the answer while another site is waited for. Default 2 s.
+	// In place of a refusal, it begins again with each report of progress.
 	Wait time.Duration
 	// SecondAfter is when a second partner is tried. Default 500 ms.
 	SecondAfter time.Duration
@@ -81,6 +82,9 @@ type Config struct {
 	// Settled reports whether Topology has come up with the ring since this node started: until then nodes
 	// and sites may be missing from it. nil: always.
 	Settled func() bool
+	// PeersReport says whether all nodes know edition 7, and so can report the progress of a copy.
+	// nil: they cannot.
+	PeersReport func() bool
 	// Free returns the free and the total bytes of the disk; nil asks FS. Below the reserve the node takes
 	// no instances, while reads go on.
 	Free func() (free, total int64, err error)

@@ -21,6 +21,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/keys"
 	"osteon/node/member"
+	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
 
@@ -87,7 +88,8 @@ func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Stor
 		Held: func(key journal.Key, note []byte, from place.NodeID) {
 			cb.Held([32]byte(key), note, from)
 		},
-		BadShard: cb.BadShard, Damaged: cb.Damaged, Arrived: cb.Arrived,
+		PeersReport: func() bool { return n.member.Catalog().Reached(catalog.EditionTime) },
+		BadShard:    cb.BadShard, Damaged: cb.Damaged, Arrived: cb.Arrived,
 		DiskFailed: func(place.DiskID, error) { n.disks.Wake() },
 		Now:        n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})

@@ -180,13 +180,7 @@ func journalBytes(t testing.TB, n *testNode) (bytes int64) {
 // rate before, within the time that any single fault may cost, and the leader stays.
 func TestChaosF30NarrowWire(t *testing.T) {
 	parallelInCI(t)
-	// One large instance fills this wire for 0.84 s, and a second partner doubles that. A node that is
-	// alone at its site refuses a store after ack.wait, so it gets the longer wait that the manual names.
-	plan := seats(3, 1)
-	for i := range plan {
-		plan[i].configure = func(cfg *config.Config, _ *host) { cfg.Ack.Wait = config.Duration(max(ackWait(), 4*time.Second)) }
-	}
-	f := startFleet(t, plan)
+	f := startFleet(t, seats(3, 1))
 	f.row(t, 0, func(r *fault) {
 		measure := func(d time.Duration) (acks int) {
 			at := time.Now()

@@ -1,0 +1,124 @@
+package erasure
+
+import (
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"osteon/erasure/place"
+)
+
+// This file tells a copy that crosses a slow line from one that has stalled. The sender cannot see
+// that by itself, because its socket buffers take megabytes at once. So the holder reports.
+
+const (
+	// reportEvery is the time between two reports. A copy that takes less gets none.
+	reportEvery = 200 * time.Millisecond
+	// reportBytes is the length of a report's text, which is the count of the object's bytes so far.
+	reportBytes = 8
+)
+
+// Read reads the sender's stream, and reports to the sender while an object keeps arriving.
+func (h *holding) Read(p []byte) (int, error) {
+	n, err := h.stream.Read(p)
+	if !h.reports || h.writer == nil || err != nil {
+		return n, err
+	}
+	h.arrived += int64(n)
+	if now := h.store.cfg.Now(); now.Sub(h.reported).Abs() >= reportEvery {
+		h.reported = now
+		err = h.answer(answerArriving, binary.LittleEndian.AppendUint64(nil, uint64(h.arrived)))
+	}
+	return n, err
+}
+
+// progress is the last report of a holder. It is safe for concurrent use.
+type progress struct {
+	mu sync.Mutex
+
+	at      time.Time // zero until the first report
+	arrived int64
+}
+
+func (p *progress) note(arrived int64, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.at, p.arrived = now, arrived
+}
+
+// within returns the bytes that have arrived, and whether a report came in the last span.
+func (p *progress) within(span time.Duration, now time.Time) (arrived int64, isMoving bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.arrived, !p.at.IsZero() && now.Sub(p.at).Abs() < span
+}
+
+// An attempt is a copy that a replication waits for.
+type attempt struct {
+	*partner
+	since time.Time
+	// mark is how many bytes had arrived when the newest attempt began.
+	mark     int64
+	isOutrun bool
+}
+
+// follow adds an attempt, and begins a new race between all of them.
+func (r *replication) follow(p *partner) {
+	r.lastStart = r.store.cfg.Now()
+	r.running[p.node.ID] = &attempt{partner: p, since: r.lastStart}
+	for _, a := range r.running {
+		a.mark, _ = a.progress.within(0, r.lastStart)
+	}
+}
+
+// dropSlow frees the line of the copies that still move when the sender has its answer.
+func (r *replication) dropSlow() {
+	for _, a := range r.moving(r.store.cfg.Ack.Wait) {
+		a.cancel()
+	}
+}
+
+// moving returns the attempts whose holder has reported in the last span.
+func (r *replication) moving(span time.Duration) (list []*attempt) {
+	for _, a := range r.running {
+		if _, ok := a.progress.within(span, r.store.cfg.Now()); ok && !a.isOutrun {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// mayHedge reports whether one more node is to be asked because the others are slow. While a copy
+// moves, that happens once: the slow part may be this site's own line, which all copies share.
+func (r *replication) mayHedge() bool {
+	if len(r.moving(2*r.store.cfg.Ack.SecondAfter)) == 0 {
+		return true
+	}
+	hadHedged := r.hasHedged
+	r.hasHedged = true
+	return !hadHedged
+}
+
+// dropOutrun keeps, of the copies that move to other sites, only the one that will arrive first.
+func (r *replication) dropOutrun() {
+	now, span := r.store.cfg.Now(), 2*r.store.cfg.Ack.SecondAfter
+	if now.Sub(r.lastStart) < span*9/10 {
+		return
+	}
+	var best place.NodeID
+	left := map[place.NodeID]float64{} // in units of the time since the last start
+	for _, a := range r.moving(span) {
+		if arrived, _ := a.progress.within(span, now); a.node.Site != r.store.cfg.Site {
+			left[a.node.ID] = float64(r.size-arrived) / float64(max(1, arrived-a.mark))
+			if best.IsZero() || left[a.node.ID] < left[best] {
+				best = a.node.ID
+			}
+		}
+	}
+	for id := range left {
+		if id != best {
+			r.running[id].isOutrun = true
+			r.running[id].cancel()
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package nodetest
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"osteon/erasure"
+	"osteon/node/config"
+)
+
+const fiveMbit = 5_000_000 / 8
+
+// slowRing returns sites of one node with the default waits. a1 sends to the others at a rate.
+func slowRing(t *testing.T, sites int, rate int64) *scenario {
+	s := newCalmScenario(t, 67, sites, 1, func(cfg *config.Config) { sealByHand(cfg) })
+	for _, n := range s.ring.Nodes()[1:] {
+		s.ring.Net.Change("a1", n.Name, func(p *Path) { p.Delay, p.Bandwidth = 12*time.Millisecond, rate })
+	}
+	return s
+}
+
+// timeStore stores a study at a1.
+func (s *scenario) timeStore(o *object) (time.Duration, error) {
+	began := time.Now()
+	result, err := putObject(s.Context(), s.node("a1").Node(), o)
+	if err == nil && result.Spooled {
+		err = errors.New("spooled")
+	}
+	return time.Since(began), err
+}
+
+func TestALargeImageCrossesAThinLine(t *testing.T) {
+	t.Parallel()
+	for _, sites := range []int{2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s := slowRing(t, sites, fiveMbit)
+			took, err := s.timeStore(s.noise(6_000_000))
+			if limit := 6_000_000 * time.Second / fiveMbit; err != nil || took > limit*13/10 {
+				t.Errorf("%d sites: took %s, %v; the line needs %s", sites, took, err, limit)
+			}
+		})
+	}
+}
+
+func TestManyScannersShareAThinLine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := slowRing(t, 3, fiveMbit/2)
+		var all sync.WaitGroup
+		for range 12 {
+			o := s.noise(300_000)
+			all.Go(func() {
+				if _, err := s.timeStore(o); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+	})
+}
+
+// One line has all but failed. Whichever site is asked first, the other one takes the copy.
+func TestATricklingPartnerDelaysNoStore(t *testing.T) {
+	t.Parallel()
+	for _, slow := range []string{"b1", "c1"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := slowRing(t, 3, 4*fiveMbit)
+			s.ring.Net.Change("a1", slow, func(p *Path) { p.Bandwidth = fiveMbit / 10 })
+			for _, bytes := range []int{900_000, 4_000_000} {
+				if took, err := s.timeStore(s.noise(bytes)); err != nil || took > 5*time.Second {
+					t.Errorf("%d bytes, with a slow line to %s: took %s, %v", bytes, slow, took, err)
+				}
+			}
+		})
+	}
+}
+
+func TestACopyThatStopsMovingIsRefusedInTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := slowRing(t, 3, fiveMbit)
+		time.AfterFunc(5*time.Second, func() { s.ring.Net.Isolate("a1") })
+		if took, err := s.timeStore(s.noise(6_000_000)); !errors.Is(err, erasure.ErrNoPartner) || took < 5*time.Second || took > 7500*time.Millisecond {
+			t.Errorf("took %s, %v; want a refusal within 2 s of the cut", took, err)
+		}
+	})
+}
