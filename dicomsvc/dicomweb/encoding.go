@@ -42,19 +42,20 @@ type encodedWriter struct {
 
 // encoded returns the writer for an answer with about so many uncompressed bytes. The caller defers
 // free, and calls Close after a whole answer. A range stays plain, because it counts the plain bytes.
+// So does HTTP/1.0, where only Content-Length shows that an answer broke off.
 func (s *Server) encoded(w http.ResponseWriter, r *request, native int64) *encodedWriter {
 	e := &encodedWriter{ResponseWriter: w, server: s}
 	if native <= lateBytes {
 		return e
 	}
-	w.Header().Add("Vary", "Accept-Encoding")
 	gzip, zstd := gzipAccepted(r.Request), codingWeight(r.Request, coding.Zstd) > 0
-	if !gzip && !zstd || r.Header.Get("Range") != "" {
+	if !gzip && !zstd || r.Header.Get("Range") != "" || !r.ProtoAtLeast(1, 1) {
 		return e
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	key := lineKey{r.who.Name, host, r.Header.Get("X-Forwarded-For") + r.Header.Get("Forwarded") + r.Header.Get("X-Real-Ip")}
-	if rate, ok := r.Context().Value(lineRateKey{}).(func() int64); ok && key.forwarded == "" && rate() >= coding.FastRate {
+	isDirect := key.forwarded+r.Header.Get("Via")+r.Header.Get("X-Forwarded-Proto")+r.Header.Get("X-Forwarded-Host") == ""
+	if rate, ok := r.Context().Value(lineRateKey{}).(func() int64); ok && isDirect && rate() >= coding.FastRate {
 		return e
 	}
 	e.line = s.lines.Add(memo.Limits{Bytes: linesBytes}, key, new(coding.Line), 256+len(key.name)+len(key.forwarded))

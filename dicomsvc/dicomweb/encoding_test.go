@@ -1,11 +1,14 @@
 package dicomweb
 
 import (
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"context"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -93,7 +96,10 @@ func TestPixelsTravelCompressed(t *testing.T) {
 			if !bytes.Equal(r.decoded(t), plain.decoded(t)) || !strings.Contains(strings.Join(r.Header.Values("Vary"), ","), "Accept-Encoding") {
 				t.Errorf("%s with %q: the body differs, or Vary is %q", tt.path, offered, r.Header.Values("Vary"))
 			}
-			s.get(t, tt.path, "Accept", tt.accept, "Accept-Encoding", offered, "If-None-Match", r.Header.Get("ETag")).want(t, 304)
+			again := s.get(t, tt.path, "Accept", tt.accept, "Accept-Encoding", offered, "If-None-Match", r.Header.Get("ETag")).want(t, 304)
+			if tag := strings.TrimPrefix(r.Header.Get("ETag"), "W/"); want != "" && again.Header.Get("ETag") != weak(tag) {
+				t.Errorf("%s with %q: the tag %s became %s", tt.path, offered, r.Header.Get("ETag"), again.Header.Get("ETag"))
+			}
 		}
 	}
 	for _, tt := range []struct{ path, accept string }{
@@ -105,15 +111,27 @@ func TestPixelsTravelCompressed(t *testing.T) {
 	}
 }
 
-// Most libraries decode an answer unasked, so their callers count plain bytes.
-func TestACompressedDownloadCanBeResumed(t *testing.T) {
+// Nobody knows whether a client has counted the plain or the compressed bytes.
+func TestACompressedAnswerIsNoBaseForARange(t *testing.T) {
 	s, in := newSliceService(t)
 	header := []string{"Accept", mediaDICOM, "Accept-Encoding", "gzip"}
 	whole := s.get(t, urlOf(in), header...).want(t, 200)
-	tag := whole.Header.Get("ETag")
-	rest := s.get(t, urlOf(in), append(header, "Range", "bytes=1000-", "If-Range", tag)...).want(t, 206)
-	if !strings.HasPrefix(tag, "W/") || !bytes.Equal(rest.body, whole.decoded(t)[1000:]) {
-		t.Errorf("got the tag %s, and %d further bytes", tag, len(rest.body))
+	s.get(t, urlOf(in), append(header, "Range", "bytes=1000-", "If-Range", whole.Header.Get("ETag"))...).want(t, 200)
+	if rest := s.get(t, urlOf(in), append(header, "Range", "bytes=1000-")...).want(t, 206); !bytes.Equal(rest.body, whole.decoded(t)[1000:]) {
+		t.Errorf("a range has %d bytes in %q", len(rest.body), rest.Header.Get("Content-Encoding"))
+	}
+}
+
+func TestHTTP10KeepsItsContentLength(t *testing.T) {
+	s, in := newSliceService(t)
+	conn, err := net.Dial("tcp", s.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprintf(conn, "GET /dicom-web%s HTTP/1.0\r\nHost: localhost\r\nAccept: %s\r\nAccept-Encoding: gzip\r\n\r\n", urlOf(in), mediaDICOM)
+	if r, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || r.ContentLength < 512*1024 {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }
 

@@ -124,7 +124,9 @@ func (p *pixels) send(w http.ResponseWriter, r *request, list []int) *problem {
 	}
 	form = p.settle(r, form, count, frame)
 	if isNative(form.syntax) {
-		r.native = p.in.Size / int64(p.table.Len()) * int64(count)
+		if r.native = p.in.Size / int64(p.table.Len()) * int64(count); p.settled != nil {
+			r.native = p.settled.size * int64(count)
+		}
 	}
 	if form.multipart {
 		return p.sendParts(w, r, form, list, count)

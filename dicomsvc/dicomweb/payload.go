@@ -39,6 +39,9 @@ func notModified(w http.ResponseWriter, r *request, etag string) bool {
 	if !r.hasCopy(etag) {
 		return false
 	}
+	if strings.Contains(r.Header.Get("If-None-Match"), weak(etag)) { // the copy came with a Content-Encoding
+		w.Header().Set("ETag", weak(etag))
+	}
 	w.WriteHeader(http.StatusNotModified)
 	return true
 }
@@ -64,8 +67,7 @@ func (s *Server) sendPayload(w http.ResponseWriter, r *request, contentType, eta
 	off, n, status := int64(0), body.size, http.StatusOK
 	if body.ranges {
 		h.Set("Accept-Ranges", "bytes")
-		held := strings.TrimPrefix(r.Header.Get("If-Range"), "W/") // the client may have decoded a Content-Encoding
-		if spec := r.Header.Get("Range"); spec != "" && (held == "" || held == etag) {
+		if spec := r.Header.Get("Range"); spec != "" && (r.Header.Get("If-Range") == "" || r.Header.Get("If-Range") == etag) {
 			from, length, use, ok := parseRange(spec, body.size)
 			switch {
 			case !ok:

@@ -65,7 +65,6 @@ func (p *reply) finish() error {
 // zipped runs write against w, through gzip when r takes that.
 func (s *Server) zipped(reply *reply, r *request, write func(io.Writer) error) error {
 	h := reply.w.Header()
-	h.Add("Vary", "Accept-Encoding")
 	if !gzipAccepted(r.Request) {
 		return write(reply)
 	}

@@ -57,7 +57,9 @@ func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 			p.forms[in.TransferSyntaxUID] = form
 		}
 		if isNative(form.syntax) && !p.zip {
-			p.native += in.Size
+			if p.native += in.Size; !isNative(in.TransferSyntaxUID) {
+				p.native += lateBytes // the decoded size is not known yet, and may be far larger
+			}
 		}
 		p.single = !form.multipart && !p.zip
 		fmt.Fprintf(hash, "%s %x %s\n", in.SOPInstanceUID, in.Revision(), form.syntax)

@@ -313,7 +313,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, v *visit) (target
 		return t, bad
 	}
 	h.Set("Cache-Control", "private, no-cache")
-	h.Add("Vary", "Accept, Authorization")
+	h.Add("Vary", "Accept, Accept-Encoding, Authorization")
 	req := &request{
 		Request: r, target: t, who: who, params: params,
 		accept: acceptOf(r, valuesOf(params, "accept")), root: s.rootOf(r),

@@ -42,7 +42,7 @@ func (s *Servers) openHTTP3(beside net.Addr, c *capped, handler http.Handler, ce
 		return nil, err
 	}
 	w := new(web3)
-	w.server = &http3.Server{Handler: w.counted(handler), MaxHeaderBytes: httpHeaderBytesMax, IdleTimeout: httpIdleTimeout}
+	w.server = &http3.Server{ConnContext: withQUICRate, Handler: w.counted(handler), MaxHeaderBytes: httpHeaderBytesMax, IdleTimeout: httpIdleTimeout}
 	if tcp, ok := beside.(*net.TCPAddr); ok {
 		w.server.Port = tcp.Port
 	}

@@ -53,7 +53,9 @@ func (l *Line) packs(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.trialFor > 0 && now.Sub(l.began).Abs() > timeFor(plainWindow) {
-		l.trialFor, l.rest = 0, restBytes
+		if l.trialFor = 0; now.Sub(l.last).Abs() < idle { // a pause says nothing of the line
+			l.rest = restBytes
+		}
 		l.begin(now)
 	}
 	return l.trialFor == 0 && l.fastFor == 0
