@@ -153,7 +153,8 @@ type replication struct {
 	results chan partnerResult
 
 	lastStart time.Time // of the newest attempt
-	hasHedged bool      // a further node was asked although a copy moved
+	brokeAt   time.Time // when a copy that moved has failed
+	hasRaced  bool      // the copy that moves has outrun another
 }
 
 type partnerResult struct {
@@ -206,9 +207,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		}
 		select {
 		case res := <-r.results:
-			isOutrun := r.running[res.node.ID].isOutrun
-			delete(r.running, res.node.ID)
-			if res.err != nil && isOutrun {
+			if wasOutrun := r.end(res.node.ID); wasOutrun && res.err != nil {
 				r.again = append(r.again, res.node)
 				continue
 			}
@@ -233,10 +232,8 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 			}
 		case <-slow.C:
 			r.blameLate()
-			if r.dropOutrun(); r.mayHedge() && !r.startNext() && r.mayAskAgain() {
-				r.askAgain()
-				r.startNext()
-			}
+			r.dropOutrun()
+			r.hedge()
 			slow.Reset(cfg.SecondAfter)
 		case <-pause.C:
 			r.askAgain()
@@ -245,7 +242,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				r.startHere()
 			}
 		case <-deadline.C:
-			if result, err := r.decide(acked, sameSite); err == nil || len(r.moving(cfg.Wait-cfg.Wait/answerShare)) == 0 {
+			if result, err := r.decide(acked, sameSite); err == nil || !r.isUnderWay() {
 				return result, err
 			}
 			deadline.Reset(cfg.Wait / answerShare)
@@ -322,6 +319,7 @@ func (r *replication) decide(acked Acked, sameSite bool) (Acked, error) {
 // start copies the committed instance from this node's journal to node.
 func (r *replication) start(node place.Node) {
 	p := r.store.startPartner(r.ctx, node)
+	p.isPatient = true
 	r.follow(p)
 	go func() { // ends with the copy, which the append's context and the partner's deadlines bound
 		r.results <- partnerResult{node: node, err: r.copy(p)}

@@ -55,8 +55,8 @@ type partner struct {
 	err    error         // valid once dead is closed
 
 	progress progress
-	// isPatient is set for a copy out of the journal, which keeps no sender waiting. It is given up
-	// only if it stops moving.
+	// isPatient is set for a store's copy out of the journal, which holds up neither the receipt nor
+	// other work. It is given up only if it stops moving.
 	isPatient bool
 
 	failed bool // of the caller's goroutine: stalled or ended, takes no more
@@ -99,7 +99,6 @@ func (p *partner) write(what *parcel) {
 
 // copy queues an object of this node's journal, which it writes to also, too. After an error the partner is given up.
 func (p *partner) copy(object *journal.Object, also io.Writer) error {
-	p.isPatient = true
 	to := &parcelWriter{send: func(what *parcel) error { p.write(what); return nil }}
 	defer to.drop()
 	if _, err := object.WriteTo(io.MultiWriter(also, to)); err != nil {
@@ -171,7 +170,11 @@ func (p *partner) wait() error {
 }
 
 func (p *partner) run(ctx context.Context) error {
-	st, used, err := p.store.appendStream(ctx, p.node.ID)
+	to := streamTo{p.node.ID, appendVersion}
+	if reports := p.store.cfg.PeersReport; reports != nil && reports() {
+		to.version = appendVersionReports
+	}
+	st, used, err := p.store.appendStream(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -186,13 +189,13 @@ func (p *partner) run(ctx context.Context) error {
 	if errors.Is(err, errUnsent) && used && ctx.Err() == nil {
 		// The stream broke while it rested, and so did its like: the holder was started again, perhaps.
 		p.store.dropStreams(p.node.ID)
-		if st, _, err = p.store.appendStream(ctx, p.node.ID); err != nil {
+		if st, _, err = p.store.appendStream(ctx, to); err != nil {
 			return err
 		}
 		reusable, err = p.transfer(ctx, st, first)
 	}
 	if reusable {
-		p.store.keepStream(p.node.ID, st)
+		p.store.keepStream(to, st)
 	}
 	return err
 }
@@ -289,42 +292,44 @@ func (p *partner) readAnswer(st link.Stream) error {
 // streamPool keeps append streams that are between two objects, per peer.
 type streamPool struct {
 	mu   sync.Mutex
-	idle map[place.NodeID][]link.Stream
+	idle map[streamTo][]link.Stream
+}
+
+// streamTo tells streams apart, because one keeps the version with which it was opened.
+type streamTo struct {
+	node    place.NodeID
+	version byte
 }
 
 // appendStream returns a stream between two objects; used tells that it rested since the last one.
-func (s *Store) appendStream(ctx context.Context, node place.NodeID) (st link.Stream, used bool, err error) {
+func (s *Store) appendStream(ctx context.Context, to streamTo) (st link.Stream, used bool, err error) {
 	s.streams.mu.Lock()
-	if list := s.streams.idle[node]; len(list) > 0 {
+	if list := s.streams.idle[to]; len(list) > 0 {
 		st := list[len(list)-1]
-		s.streams.idle[node] = list[:len(list)-1]
+		s.streams.idle[to] = list[:len(list)-1]
 		s.streams.mu.Unlock()
 		return st, true, nil
 	}
 	s.streams.mu.Unlock()
-	st, err = s.cfg.Mesh.OpenStream(ctx, node, link.ClassBulk, link.KindJournalAppend)
+	st, err = s.cfg.Mesh.OpenStream(ctx, to.node, link.ClassBulk, link.KindJournalAppend)
 	if err != nil {
 		return nil, false, err
 	}
-	version := byte(appendVersion)
-	if s.cfg.PeersReport != nil && s.cfg.PeersReport() {
-		version = appendVersionReports
-	}
-	if _, err := st.Write([]byte{version}); err != nil {
+	if _, err := st.Write([]byte{to.version}); err != nil {
 		st.Close()
 		return nil, false, fmt.Errorf("open append stream: %w", err)
 	}
 	return st, false, nil
 }
 
-func (s *Store) keepStream(node place.NodeID, st link.Stream) {
+func (s *Store) keepStream(to streamTo, st link.Stream) {
 	s.streams.mu.Lock()
 	defer s.streams.mu.Unlock()
-	if s.ctx.Err() != nil || link.Worn(st) || st.SetDeadline(noDeadline) != nil || len(s.streams.idle[node]) >= partnerIdleStreamsMax {
+	if s.ctx.Err() != nil || link.Worn(st) || st.SetDeadline(noDeadline) != nil || len(s.streams.idle[to]) >= partnerIdleStreamsMax {
 		st.Close()
 		return
 	}
-	s.streams.idle[node] = append(s.streams.idle[node], st)
+	s.streams.idle[to] = append(s.streams.idle[to], st)
 }
 
 // dropStreams closes the idle streams to node, or to every node when node is zero.
@@ -332,7 +337,7 @@ func (s *Store) dropStreams(node place.NodeID) {
 	s.streams.mu.Lock()
 	defer s.streams.mu.Unlock()
 	for id, list := range s.streams.idle {
-		if !node.IsZero() && id != node {
+		if !node.IsZero() && id.node != node {
 			continue
 		}
 		for _, st := range list {

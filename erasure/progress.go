@@ -2,6 +2,8 @@ package erasure
 
 import (
 	"encoding/binary"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,13 +23,14 @@ const (
 // Read reads the sender's stream, and reports to the sender while an object keeps arriving.
 func (h *holding) Read(p []byte) (int, error) {
 	n, err := h.stream.Read(p)
-	if !h.reports || h.writer == nil || err != nil {
+	if !h.reports || h.writer == nil || h.failed != nil || err != nil { // a refused object makes no progress
 		return n, err
 	}
 	h.arrived += int64(n)
 	if now := h.store.cfg.Now(); now.Sub(h.reported).Abs() >= reportEvery {
 		h.reported = now
-		err = h.answer(answerArriving, binary.LittleEndian.AppendUint64(nil, uint64(h.arrived)))
+		report := binary.LittleEndian.AppendUint64(nil, uint64(h.arrived))
+		err = errors.Join(h.stream.SetReadDeadline(now.Add(appendIdle)), h.answer(answerArriving, report))
 	}
 	return n, err
 }
@@ -71,11 +74,30 @@ func (r *replication) follow(p *partner) {
 	}
 }
 
-// dropSlow frees the line of the copies that still move when the sender has its answer.
+// dropSlow frees the line of the copies out of the journal that still move when the sender has its
+// answer. The first copy goes on, because nothing more is read for it.
 func (r *replication) dropSlow() {
 	for _, a := range r.moving(r.store.cfg.Ack.Wait) {
-		a.cancel()
+		if a.isPatient {
+			a.cancel()
+		}
 	}
+}
+
+// end removes an attempt, and reports whether it was dropped for a faster one.
+func (r *replication) end(id place.NodeID) (wasOutrun bool) {
+	a, now := r.running[id], r.store.cfg.Now()
+	delete(r.running, id)
+	if _, wasMoving := a.progress.within(r.store.cfg.Ack.Wait, now); wasMoving && !a.isOutrun {
+		r.brokeAt, r.hasRaced = now, false
+	}
+	return a.isOutrun
+}
+
+// isUnderWay reports whether a copy moves, or has just broken off so that the next deserves its time.
+func (r *replication) isUnderWay() bool {
+	span := r.store.cfg.Ack.Wait - r.store.cfg.Ack.Wait/answerShare
+	return len(r.moving(span)) > 0 || len(r.running)+len(r.again) > 0 && r.store.cfg.Now().Sub(r.brokeAt).Abs() < span
 }
 
 // moving returns the attempts whose holder has reported in the last span.
@@ -88,15 +110,24 @@ func (r *replication) moving(span time.Duration) (list []*attempt) {
 	return list
 }
 
-// mayHedge reports whether one more node is to be asked because the others are slow. While a copy
-// moves, that happens once: the slow part may be this site's own line, which all copies share.
-func (r *replication) mayHedge() bool {
-	if len(r.moving(2*r.store.cfg.Ack.SecondAfter)) == 0 {
-		return true
+// hedge asks one more node because the others are slow. While a copy moves, it seeks only one rival,
+// preferably at another site. The slow part may be this site's own line, which all copies share.
+func (r *replication) hedge() {
+	span := 2 * r.store.cfg.Ack.SecondAfter
+	switch moving := r.moving(span); {
+	case len(moving) == 0:
+	case len(moving) > 1 || r.hasRaced || len(r.running) > 1 && r.store.cfg.Now().Sub(r.lastStart) < span*9/10:
+		return
+	default:
+		isRival := func(n place.Node) bool { return n.Site != moving[0].node.Site && n.Site != r.store.cfg.Site }
+		if i := slices.IndexFunc(r.waiting, isRival); i > 0 {
+			r.waiting = slices.Concat(r.waiting[i:i+1], r.waiting[:i], r.waiting[i+1:])
+		}
 	}
-	hadHedged := r.hasHedged
-	r.hasHedged = true
-	return !hadHedged
+	if !r.startNext() && r.mayAskAgain() {
+		r.askAgain()
+		r.startNext()
+	}
 }
 
 // dropOutrun keeps, of the copies that move to other sites, only the one that will arrive first.
@@ -117,7 +148,7 @@ func (r *replication) dropOutrun() {
 	}
 	for id := range left {
 		if id != best {
-			r.running[id].isOutrun = true
+			r.running[id].isOutrun, r.hasRaced = true, true
 			r.running[id].cancel()
 		}
 	}

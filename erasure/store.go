@@ -190,7 +190,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s := &Store{
 		cfg: cfg, journal: j,
-		streams:  streamPool{idle: map[place.NodeID][]link.Stream{}},
+		streams:  streamPool{idle: map[streamTo][]link.Stream{}},
 		shared:   sharedPacks{open: map[sharedKey]*sharedPack{}},
 		suspects: map[place.NodeID]time.Time{},
 		slow:     map[place.NodeID]lateness{},

@@ -9,6 +9,7 @@ import (
 
 	"osteon/erasure"
 	"osteon/node/config"
+	"osteon/raft/catalog"
 )
 
 const fiveMbit = 5_000_000 / 8
@@ -85,6 +86,53 @@ func TestACopyThatStopsMovingIsRefusedInTime(t *testing.T) {
 		time.AfterFunc(5*time.Second, func() { s.ring.Net.Isolate("a1") })
 		if took, err := s.timeStore(s.noise(6_000_000)); !errors.Is(err, erasure.ErrNoPartner) || took < 5*time.Second || took > 7500*time.Millisecond {
 			t.Errorf("took %s, %v; want a refusal within 2 s of the cut", took, err)
+		}
+	})
+}
+
+// The full node is the nearer one, and reads the bytes that it will refuse.
+func TestAFullPartnerWinsNoRace(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := slowRing(t, 3, fiveMbit/2)
+		s.ring.Net.Change("a1", "b1", func(p *Path) { p.Delay, p.Bandwidth = time.Millisecond, fiveMbit })
+		s.node("b1").Disk.SetFree(1, 0)
+		time.Sleep(time.Minute)
+		if took, err := s.timeStore(s.noise(3_000_000)); err != nil {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
+}
+
+func TestAnotherPartnerTakesOverASlowCopy(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{"b1", "c1"} { // one of them has won the race
+		synctest.Test(t, func(t *testing.T) {
+			s := slowRing(t, 3, fiveMbit)
+			time.AfterFunc(8*time.Second, s.node(lost).Stop)
+			if took, err := s.timeStore(s.noise(8_000_000)); err != nil {
+				t.Errorf("without %s, after %s: %v", lost, took, err)
+			}
+		})
+	}
+}
+
+func TestReportsBeginWhenTheUpgradeIsFinalized(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := slowRing(t, 2, fiveMbit)
+		editions := &simulation{t: t, ring: s.ring, load: s.load}
+		editions.setEdition(catalog.EditionTime - 1)
+		if _, err := s.timeStore(s.noise(1000)); err != nil { // leaves a stream of version 1
+			t.Fatal(err)
+		}
+		if _, err := s.timeStore(s.noise(1_500_000)); !errors.Is(err, erasure.ErrNoPartner) {
+			t.Errorf("edition 6: got %v, want no reports", err)
+		}
+		time.Sleep(time.Minute)
+		editions.setEdition(catalog.EditionTime)
+		if _, err := s.timeStore(s.noise(1_500_000)); err != nil {
+			t.Error(err)
 		}
 	})
 }
