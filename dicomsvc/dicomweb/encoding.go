@@ -8,7 +8,6 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb/internal/coding"
-	"osteon/erasure/memo"
 )
 
 // This file decides whether uncompressed pixels get a Content-Encoding.
@@ -21,9 +20,6 @@ type lineRateKey struct{}
 func WithLineRate(ctx context.Context, rate func() int64) context.Context {
 	return context.WithValue(ctx, lineRateKey{}, rate)
 }
-
-// A lineKey tells clients apart. It grants nothing, so it may trust a proxy's header.
-type lineKey struct{ name, from, forwarded string }
 
 // isNative reports whether a transfer syntax leaves the pixels uncompressed.
 func isNative(syntax string) bool {
@@ -53,12 +49,12 @@ func (s *Server) encoded(w http.ResponseWriter, r *request, native int64) *encod
 		return e
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	key := lineKey{r.who.Name, host, r.Header.Get("X-Forwarded-For") + r.Header.Get("Forwarded") + r.Header.Get("X-Real-Ip")}
-	isDirect := key.forwarded+r.Header.Get("Via")+r.Header.Get("X-Forwarded-Proto")+r.Header.Get("X-Forwarded-Host") == ""
+	forwarded := r.Header.Get("X-Forwarded-For") + r.Header.Get("Forwarded") + r.Header.Get("X-Real-Ip")
+	isDirect := forwarded+r.Header.Get("Via")+r.Header.Get("X-Forwarded-Proto")+r.Header.Get("X-Forwarded-Host") == ""
 	if rate, ok := r.Context().Value(lineRateKey{}).(func() int64); ok && isDirect && rate() >= coding.FastRate {
 		return e
 	}
-	e.line = s.lines.Add(memo.Limits{Bytes: linesBytes}, key, new(coding.Line), 256+len(key.name)+len(key.forwarded))
+	e.line = s.lines.Of(r.who.Name, host, forwarded) // this grants nothing, so it may trust those headers
 	e.choose = func() string { return e.line.Choose(gzip, zstd, native <= shortAnswerBytes, s.cfg.Now()) }
 	return e
 }

@@ -94,8 +94,6 @@ const (
 	shortAnswerBytes = 16 << 20
 	// packersMax bounds the answers whose pixels are being compressed, at up to 4 MB each. Others stay plain.
 	packersMax = 32
-	// linesBytes bounds the memory for the speeds of clients. It holds some thousands.
-	linesBytes = 1 << 20
 	// inlineBytesMax is the longest binary value sent inside metadata; longer ones get a BulkDataURI.
 	inlineBytesMax = 1 << 10
 	// copyBytes is the buffer through which frames and bulk values are copied.

@@ -31,7 +31,6 @@ import (
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
-	"osteon/erasure/memo"
 )
 
 // Config is what a Server is made of.
@@ -167,7 +166,7 @@ type Server struct {
 	// movies holds the indexes of repacked videos.
 	movies *remux.Cache
 	// lines remembers how fast the recent clients were.
-	lines memo.Cache[lineKey, *coding.Line]
+	lines coding.Lines
 	// packing counts the answers that hold a compressor.
 	packing *semaphore.Weighted
 	// listening holds a token for every subscriber that is connected.

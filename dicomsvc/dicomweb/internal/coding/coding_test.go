@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"io"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 
@@ -125,5 +126,18 @@ func TestAFastClientThatSlowsDownGetsCompressionAgain(t *testing.T) {
 	c.rate = 2e6
 	if c.fetch((fastWindows + 1) * plainWindow); c.Choose(true, true, true, c.now) != Zstd || c.Choose(true, true, false, c.now) != Gzip {
 		t.Error("a slow client gets no compression")
+	}
+}
+
+func TestLinesAreBounded(t *testing.T) {
+	var lines Lines
+	if first := lines.Of("a", "b"); first != lines.Of("a", "b") || first == lines.Of("ab", "") {
+		t.Error("clients are not told apart")
+	}
+	for i := range 3 * linesMax {
+		lines.Of(strconv.Itoa(i))
+	}
+	if len(lines.byClient) > linesMax {
+		t.Errorf("%d clients are remembered", len(lines.byClient))
 	}
 }

@@ -6,6 +6,8 @@
 package coding
 
 import (
+	"crypto/sha256"
+	"strings"
 	"sync"
 	"time"
 )
@@ -26,6 +28,32 @@ const (
 	// idle is a pause that begins a new window of compressed bytes.
 	idle = time.Second
 )
+
+// linesMax bounds the clients that Lines remembers.
+const linesMax = 4096
+
+// Lines remembers the Line of each recent client. The zero value is ready, and it is safe for
+// concurrent use.
+type Lines struct {
+	mu sync.Mutex
+
+	byClient map[[sha256.Size]byte]*Line
+}
+
+// Of returns the Line of the client that the words describe. When there are too many clients, all
+// of them are learnt anew.
+func (ls *Lines) Of(words ...string) *Line {
+	key := sha256.Sum256([]byte(strings.Join(words, "\n")))
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.byClient[key] == nil {
+		if ls.byClient == nil || len(ls.byClient) >= linesMax {
+			ls.byClient = map[[sha256.Size]byte]*Line{}
+		}
+		ls.byClient[key] = new(Line)
+	}
+	return ls.byClient[key]
+}
 
 // A Line is the way to one client. The zero value is ready, and it is safe for concurrent use.
 type Line struct {
