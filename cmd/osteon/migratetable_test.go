@@ -53,6 +53,11 @@ func TestIDTableMergesNoStrangersAndCanBeReplaced(t *testing.T) {
 	c.says(wrong+" --same-person 2", "add --redo")
 	c.confirmedUndo("--table OLD", 0)
 	c.says("study list", "P1^^^SOUTH Müller^Jörg")
+	// If the question outlasted the next merge, the undo of that merge would ask it again.
+	(&testRing{t: t}).eventually("the undo has ended the question", func() bool {
+		got := c.run("qc", "list")
+		return got.code == exitOK && !strings.Contains(got.out, "2.25.1000003")
+	})
 	for range 2 {
 		c.says(load("P1,P7\n"+many.String())+" --redo", "301")
 		soon("study list", "P7 Müller^Jörg")
