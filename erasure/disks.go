@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -72,6 +73,7 @@ type disk struct {
 	buffers sync.Pool // *[]byte of a boundedFile
 
 	journal *journal.Journal // nil unless it is the first disk
+	log     *slog.Logger     // set together with journal
 	claimed atomic.Int64     // by the shards that are being rebuilt
 
 	space  space

@@ -115,7 +115,7 @@ func (s *Store) rebuild(ctx context.Context, spec RebuildSpec) error {
 
 // write makes the shard's file; own are those that other disks have, and a damaged one in its place.
 func (s *Store) write(ctx context.Context, spec RebuildSpec, d *disk, h shard.Header, own []*heldShard) error {
-	release, err := s.claim(d, h.StreamBytes/int64(h.Geometry.K), spec.Leave)
+	release, err := d.claim(h.StreamBytes/int64(h.Geometry.K), spec.Leave, s.all())
 	if err != nil {
 		return err
 	}

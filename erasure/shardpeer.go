@@ -69,7 +69,7 @@ func (s *Store) newLocalSink(id place.DiskID, h shard.Header, generation uint64)
 	if err != nil {
 		return nil, err
 	}
-	allowed, err := s.allow(d)
+	allowed, err := d.allow()
 	if err != nil {
 		return nil, err
 	}

@@ -27,30 +27,30 @@ func (d *disk) measure() room.Disk {
 }
 
 // vacate evicts hot copies until so many bytes are spare, and returns the space of the disk then.
-func (s *Store) vacate(d *disk, bytes int64) room.Disk {
+func (d *disk) vacate(bytes int64) room.Disk {
 	m := d.measure()
 	if m.Hot == 0 || m.Spare() >= bytes {
 		return m
 	}
-	if err := s.journal.EvictTo(journal.Keep{Bytes: max(0, m.Hot+m.Spare()-bytes)}); err != nil {
-		s.cfg.Log.Warn("hot copies not evicted for a shard", "err", err)
+	if err := d.journal.EvictTo(journal.Keep{Bytes: max(0, m.Hot+m.Spare()-bytes)}); err != nil {
+		d.log.Warn("hot copies not evicted for a shard", "err", err)
 	}
 	return d.measure()
 }
 
 // claim sets room aside for a shard that is rebuilt on d, until the caller releases it. All disks
 // together must keep leave bytes. Shards that are under way count in full.
-func (s *Store) claim(d *disk, bytes, leave int64) (release func(), _ error) {
+func (d *disk) claim(bytes, leave int64, all []*disk) (release func(), _ error) {
 	claimed := d.claimed.Add(bytes)
 	release = func() { d.claimed.Add(-bytes) }
 	own := d.measure()
 	left := own.ForShards() - claimed
-	for _, o := range s.all() {
+	for _, o := range all {
 		if left < leave && o != d && !o.leaves.Load() && o.fault.Load() == nil {
 			left += max(0, o.measure().ForShards()-place.NoRoom-o.claimed.Load())
 		}
 	}
-	if own.Total > 0 && (left < leave || own.Spare()+own.Hot < claimed || s.vacate(d, claimed).Spare() < claimed) {
+	if own.Total > 0 && (left < leave || own.Spare()+own.Hot < claimed || d.vacate(claimed).Spare() < claimed) {
 		release()
 		return nil, errNoRoom
 	}
@@ -59,28 +59,27 @@ func (s *Store) claim(d *disk, bytes, leave int64) (release func(), _ error) {
 
 // An allowance admits a new shard to a disk cell by cell, because its size is known only at its end.
 type allowance struct {
-	store *Store
-	disk  *disk
-	left  int64 // bytes that may be written before the disk is measured again
+	disk *disk
+	left int64 // bytes that may be written before the disk is measured again
 }
 
 // allowanceShare is the part of the spare room that one shard may use unmeasured. Others use it too.
 const allowanceShare = 256
 
 // allow begins a new shard. It refuses only a full first disk, so that no sealer sends in vain.
-func (s *Store) allow(d *disk) (*allowance, error) {
+func (d *disk) allow() (*allowance, error) {
 	m := d.measure()
 	if m.IsFirst && m.ForShards() == place.NoRoom {
 		return nil, errNoRoom
 	}
-	return &allowance{s, d, m.Spare() / allowanceShare}, nil
+	return &allowance{d, m.Spare() / allowanceShare}, nil
 }
 
 func (a *allowance) take(bytes int64) error {
 	if a.left -= bytes; a.left >= 0 {
 		return nil
 	}
-	m := a.store.vacate(a.disk, bytes)
+	m := a.disk.vacate(bytes)
 	if a.left = m.Spare() / allowanceShare; !m.Takes(bytes) {
 		return errNoRoom
 	}

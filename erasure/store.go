@@ -200,7 +200,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background()) // a store is opened before Serve's context is
 	first := &disk{
-		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps, journal: j,
+		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps, journal: j, log: cfg.Log,
 		free: func() (int64, int64, error) { return s.cfg.Free() },
 	}
 	s.disks.Store(&[]*disk{first})
