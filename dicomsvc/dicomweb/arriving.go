@@ -50,7 +50,7 @@ func sendArriving(s *Server, w http.ResponseWriter, r *request) *problem {
 	if err != nil {
 		return failure(err)
 	}
-	body := s.encoded(w, r, math.MaxInt64)
+	body := s.encoder.writer(w, r, math.MaxInt64)
 	defer body.free()
 	a := arrivalSender{s, body, r, &partWriter{boundary: boundary, inner: mediaDICOM}, &lateHeader{w: body, status: http.StatusOK}}
 	w.Header().Set("Content-Type", a.parts.contentType())

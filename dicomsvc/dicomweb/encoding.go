@@ -5,6 +5,9 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb/internal/coding"
@@ -27,20 +30,27 @@ func isNative(syntax string) bool {
 	return !s.Encapsulated && !s.Deflated
 }
 
+// An encoder chooses the coding of a Server's answers.
+type encoder struct {
+	now     func() time.Time
+	lines   coding.Lines        // how fast the recent clients were
+	packing *semaphore.Weighted // counts the answers that hold a compressor
+}
+
 // An encodedWriter is an answer in the coding that suits its client.
 type encodedWriter struct {
 	http.ResponseWriter
-	server *Server
-	line   *coding.Line // nil if the answer stays plain in any case
-	choose func() string
-	body   *coding.Writer // nil until the header is written
+	encoder *encoder
+	line    *coding.Line // nil if the answer stays plain in any case
+	choose  func() string
+	body    *coding.Writer // nil until the header is written
 }
 
-// encoded returns the writer for an answer with about so many uncompressed bytes. The caller defers
+// writer returns the writer for an answer with about so many uncompressed bytes. The caller defers
 // free, and calls Close after a whole answer. A range stays plain, because it counts the plain bytes.
 // So does HTTP/1.0, where only Content-Length shows that an answer broke off.
-func (s *Server) encoded(w http.ResponseWriter, r *request, native int64) *encodedWriter {
-	e := &encodedWriter{ResponseWriter: w, server: s}
+func (enc *encoder) writer(w http.ResponseWriter, r *request, native int64) *encodedWriter {
+	e := &encodedWriter{ResponseWriter: w, encoder: enc}
 	if native <= lateBytes {
 		return e
 	}
@@ -54,8 +64,8 @@ func (s *Server) encoded(w http.ResponseWriter, r *request, native int64) *encod
 	if rate, ok := r.Context().Value(lineRateKey{}).(func() int64); ok && isDirect && rate() >= coding.FastRate {
 		return e
 	}
-	e.line = s.lines.Of(r.who.Name, host, forwarded) // this grants nothing, so it may trust those headers
-	e.choose = func() string { return e.line.Choose(gzip, zstd, native <= shortAnswerBytes, s.cfg.Now()) }
+	e.line = enc.lines.Of(r.who.Name, host, forwarded) // this grants nothing, so it may trust those headers
+	e.choose = func() string { return e.line.Choose(gzip, zstd, native <= shortAnswerBytes, enc.now()) }
 	return e
 }
 
@@ -64,11 +74,11 @@ func (e *encodedWriter) WriteHeader(status int) {
 	if e.line == nil {
 		return
 	}
-	s, h, name := e.server, e.Header(), e.choose()
-	if name != coding.Plain && !s.packing.TryAcquire(1) {
+	enc, h, name := e.encoder, e.Header(), e.choose()
+	if name != coding.Plain && !enc.packing.TryAcquire(1) {
 		return
 	}
-	e.body = coding.NewWriter(e.ResponseWriter, name, e.line, s.cfg.Now, func() { s.packing.Release(1) })
+	e.body = coding.NewWriter(e.ResponseWriter, name, e.line, enc.now, func() { enc.packing.Release(1) })
 	if name == coding.Plain {
 		return
 	}

@@ -154,7 +154,7 @@ func TestAFastConnectionGetsPlainPixels(t *testing.T) {
 
 func TestCompressorsAreBounded(t *testing.T) {
 	s, in := newSliceService(t)
-	packing := s.Config.Handler.(*Server).packing
+	packing := s.Config.Handler.(*Server).encoder.packing
 	if !packing.TryAcquire(packersMax - 1) {
 		t.Fatal("a compressor is in use")
 	}

@@ -129,7 +129,7 @@ func (s *Server) stream(w http.ResponseWriter, r *request, status int, write fun
 		w.WriteHeader(status)
 		return nil
 	}
-	body := s.encoded(w, r, r.native)
+	body := s.encoder.writer(w, r, r.native)
 	defer body.free()
 	late := &lateHeader{w: body, status: status}
 	err := write(toClient{late})

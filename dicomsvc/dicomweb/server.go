@@ -23,7 +23,6 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dicomweb/internal/coding"
 	"osteon/dicomsvc/dicomweb/internal/remux"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
@@ -165,10 +164,8 @@ type Server struct {
 	largeFrames largeFrameGate
 	// movies holds the indexes of repacked videos.
 	movies *remux.Cache
-	// lines remembers how fast the recent clients were.
-	lines coding.Lines
-	// packing counts the answers that hold a compressor.
-	packing *semaphore.Weighted
+	// encoder compresses pixels for clients on slow lines.
+	encoder encoder
 	// listening holds a token for every subscriber that is connected.
 	listening chan struct{}
 
@@ -195,7 +192,7 @@ func newServer(cfg Config, a archive) *Server {
 	return &Server{
 		cfg: cfg, archive: a, log: log, draining: make(chan struct{}), painters: make(chan struct{}, paintersMax), listening: make(chan struct{}, listenersMax), assembling: make(chan struct{}, assembliesMax),
 		overlapping: semaphore.NewWeighted(overlappingMax),
-		packing:     semaphore.NewWeighted(packersMax),
+		encoder:     encoder{now: cfg.Now, packing: semaphore.NewWeighted(packersMax)},
 		largeFrames: make(largeFrameGate, largeFramesMax),
 		movies:      remux.NewCache(),
 		zippers: sync.Pool{New: func() any {
