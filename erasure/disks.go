@@ -75,6 +75,7 @@ type disk struct {
 	journal *journal.Journal // nil unless it is the first disk
 	log     *slog.Logger     // set together with journal
 	claimed atomic.Int64     // by the shards that are being rebuilt
+	lent    atomic.Int64     // see room.Disk.Lent
 
 	space  space
 	errors atomic.Int64
@@ -206,7 +207,7 @@ func (d *disk) room(now time.Time) error {
 	}
 	d.space.asked, d.space.err = now, nil
 	free, total, err := d.free()
-	if err == nil && !plant.Is(plant.FullDiskIgnored) && BelowReserve(free, total) {
+	if err == nil && !plant.Is(plant.FullDiskIgnored) && !(room.Disk{Free: free, Total: total, Lent: d.lent.Load()}).TakesImages() {
 		d.space.err = fmt.Errorf("%w: less than %d %% of the disk is free", journal.ErrFull, room.CatalogPercent)
 	}
 	return d.space.err

@@ -124,6 +124,7 @@ func (m *madeSink) Abort() {
 func (m *madeSink) end() {
 	if !m.over {
 		m.over = true
+		m.allowed.end()
 		m.store.make(m.at, false)
 	}
 }

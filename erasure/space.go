@@ -2,6 +2,7 @@ package erasure
 
 import (
 	"fmt"
+	"time"
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -61,6 +62,17 @@ func (d *disk) claim(bytes, leave int64, all []*disk) (release func(), _ error) 
 type allowance struct {
 	disk *disk
 	left int64 // bytes that may be written before the disk is measured again
+	lent int64 // this shard's part of disk.lent
+}
+
+// loanEnds is how long the sealed images may take to leave the journal once their shard is written.
+const loanEnds = 30 * time.Second
+
+// end is called once, when the shard is written or given up.
+func (a *allowance) end() {
+	if a.lent > 0 {
+		time.AfterFunc(loanEnds, func() { a.disk.lent.Add(-a.lent) })
+	}
 }
 
 // allowanceShare is the part of the spare room that one shard may use unmeasured. Others use it too.
@@ -72,7 +84,7 @@ func (d *disk) allow() (*allowance, error) {
 	if m.IsFirst && m.ForShards() == place.NoRoom {
 		return nil, errNoRoom
 	}
-	return &allowance{d, m.Spare() / allowanceShare}, nil
+	return &allowance{disk: d, left: m.Spare() / allowanceShare}, nil
 }
 
 func (a *allowance) take(bytes int64) error {
@@ -82,6 +94,10 @@ func (a *allowance) take(bytes int64) error {
 	m := a.disk.vacate(bytes)
 	if a.left = m.Spare() / allowanceShare; !m.Takes(bytes) {
 		return errNoRoom
+	}
+	if borrowed := min(bytes, bytes-m.Spare()); m.IsFirst && m.Total > 0 && borrowed > 0 {
+		a.lent += borrowed
+		a.disk.lent.Add(borrowed)
 	}
 	return nil
 }

@@ -42,10 +42,14 @@ type Disk struct {
 	// be evicted, and Unsealed is the rest.
 	IsFirst       bool
 	Hot, Unsealed int64
+	// Lent is what running seals have taken of the journal's room. It returns when their images leave.
+	Lent int64
 }
 
 // TakesImages reports whether the journal may grow.
-func (d Disk) TakesImages() bool { return d.Total <= 0 || d.Free >= d.Total/100*CatalogPercent }
+func (d Disk) TakesImages() bool {
+	return d.Total <= 0 || d.Free+d.Lent >= d.Total/100*CatalogPercent && d.Free >= d.Total/100
+}
 
 // Spare returns the free bytes that neither the catalog nor the journal needs. It may be negative.
 func (d Disk) Spare() int64 {
