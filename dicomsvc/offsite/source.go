@@ -53,14 +53,19 @@ func (s *copiedShard) checkListed(ctx context.Context) error {
 	if c == nil || c.cfg.Ring.Restoring() {
 		return nil
 	}
-	if s.versions.Load() == nil {
-		c.cfg.Ring.TryCatchUp(ctx, copyBehindWait) // an island goes by its own catalog
-	}
-	if _, err := c.cfg.Catalog.Pack(ctx, s.pack); err != nil {
+	isCurrent := s.versions.Load() == nil && c.cfg.Ring.TryCatchUp(ctx, copyBehindWait)
+	p, err := c.cfg.Catalog.Pack(ctx, s.pack)
+	if err != nil {
 		return fmt.Errorf("look up pack %s: %v", s.pack, err)
 	}
-	return nil
+	awaits, err := c.cfg.Catalog.AwaitsErasure(ctx, p.Study)
+	if awaits && !isCurrent && !c.cfg.Ring.TryCatchUp(ctx, copyBehindWait) {
+		return errMayBeErased
+	}
+	return err
 }
+
+var errMayBeErased = errors.New("the study's erasure is approved, and this node cannot ask the ring whether it is done")
 
 // ReadShard reads the oldest version whose checksums are right.
 func (s *copiedShard) ReadShard(ctx context.Context, dst []byte, off int64) error {

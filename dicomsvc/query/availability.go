@@ -16,16 +16,9 @@ func markUnavailable(ctx context.Context, outage *retrieve.Outage, r *catalog.Re
 	if outage == nil || m.StudyInstanceUID == "" || !m.Attributes.Has(dicom.InstanceAvailability) {
 		return nil
 	}
-	var affected bool
-	if m.SOPInstanceUID == "" {
-		affected, err = outage.Affects(ctx, r, m.StudyInstanceUID, m.SeriesInstanceUID)
-	} else {
-		var in catalog.Shown
-		in, err = r.ServedAs(ctx, m.SOPInstanceUID)
-		affected = err == nil && outage.AffectsInstance(ctx, in.Located)
-	}
-	if affected {
-		m.Attributes.SetStrings(dicom.InstanceAvailability, "UNAVAILABLE")
+	value, err := outage.Availability(ctx, r, m.StudyInstanceUID, m.SeriesInstanceUID, m.SOPInstanceUID)
+	if value != "" {
+		m.Attributes.SetStrings(dicom.InstanceAvailability, value)
 	}
 	return unlessGone(err)
 }

@@ -39,6 +39,8 @@ type Outage struct {
 	// one that it lacked.
 	questions int
 	uncopied  place.EncodeID
+	// isGuess is set when something counts as readable only because there was no time to find out.
+	isGuess bool
 }
 
 // Outage returns nil if every data node is up. It also returns nil while the node does not know
@@ -86,6 +88,7 @@ func (o *Outage) isCopied(ctx context.Context, p *catalog.Pack) bool {
 	}
 	src := o.source
 	if _, known := src.copied.Get(p.Encode); known || o.questions >= copyQuestionsMax {
+		o.isGuess = o.isGuess || !known
 		return true
 	}
 	o.questions++
@@ -106,9 +109,30 @@ func (o *Outage) isCopied(ctx context.Context, p *catalog.Pack) bool {
 		}
 		return has
 	case <-time.After(probeTimeout):
-		o.questions = copyQuestionsMax
+		o.questions, o.isGuess = copyQuestionsMax, true
 		return true
 	}
+}
+
+// Availability returns the Instance Availability of a study, or of its series or instance if that is
+// named. It is empty if the usual value holds, and NEARLINE if the source that a read would need has
+// not answered in time.
+func (o *Outage) Availability(ctx context.Context, r *catalog.Reader, study, series, instance string) (_ string, err error) {
+	var affected bool
+	if o.isGuess = false; instance == "" {
+		affected, err = o.Affects(ctx, r, study, series)
+	} else {
+		var in catalog.Shown
+		in, err = r.ServedAs(ctx, instance)
+		affected = err == nil && o.AffectsInstance(ctx, in.Located)
+	}
+	switch {
+	case affected:
+		return "UNAVAILABLE", err
+	case o.isGuess:
+		return "NEARLINE", err
+	}
+	return "", err
 }
 
 // Affects reports whether an instance of a study cannot be read. If series is not empty, only that
@@ -194,7 +218,11 @@ func (o *Outage) isElsewhere(ctx context.Context, l catalog.Located) bool {
 	if l.State != catalog.VersionSealed {
 		return false
 	}
-	if o.stalled || o.lookUp(ctx, l.Pack) && o.isCopied(ctx, o.pack) {
+	if o.lookUp(ctx, l.Pack) && o.isCopied(ctx, o.pack) {
+		return true
+	}
+	if o.stalled {
+		o.isGuess = true
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -204,6 +232,7 @@ func (o *Outage) isElsewhere(ctx context.Context, l catalog.Located) bool {
 		return true
 	}
 	o.stalled = ctx.Err() != nil
+	o.isGuess = o.isGuess || o.stalled
 	return o.stalled
 }
 

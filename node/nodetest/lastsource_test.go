@@ -29,11 +29,14 @@ type copiedRing struct {
 	downloads *atomic.Int64
 }
 
-func newCopiedRing(t *testing.T, seed uint64) copiedRing {
+func newCopiedRing(t *testing.T, seed uint64, first ...func(*scenario)) copiedRing {
 	s := copiedRing{downloads: new(atomic.Int64), scenario: newDenseRing(t, seed, 3, func(cfg *config.Config) {
 		withCopy(cfg)
 		cfg.Survive = place.SurviveSite
 	})}
+	for _, prepare := range first {
+		prepare(s.scenario)
+	}
 	s.objects = s.sealImages()
 	s.ring.Await("the copy has the pack", func() bool {
 		time.Sleep(10 * time.Second)
@@ -263,4 +266,50 @@ func TestJournalCopiesOutlastAnEarlyEndOfTheRestore(t *testing.T) {
 		s.refuse()
 		s.ring.Await("the shard replaces the journal's copy", func() bool { return !isKept() })
 	})
+}
+
+// The other sites may have erased the study meanwhile, and a lock keeps its shards in the copy.
+func TestAnIslandLeavesAnApprovedErasureInTheCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCopiedRing(t, 666, func(s *scenario) { s.guard("a1", 7*24*time.Hour) })
+		s.ring.must(s.request("a1", catalog.Request{ID: [16]byte{1}, Kind: catalog.EraseStudies, Studies: []string{s.objects[0].study}, Why: "test"}))
+		s.node("b1").Kill()
+		s.node("c1").Kill()
+		s.loseShards("a1")
+		time.Sleep(time.Minute)
+		if got := s.readable("a1", s.objects[0]); !strings.Contains(got, "erasure") {
+			t.Errorf("got %q, want a refusal that names the erasure", got)
+		}
+		s.wantNoDownload("on an island")
+	})
+}
+
+// The search cannot wait for the copy, so it does not know whether the study can be read.
+func TestASlowCopyMakesAStudyNearline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCopiedRing(t, 667)
+		s.node("b1").Kill()
+		s.node("c1").Kill()
+		time.Sleep(time.Minute)
+		a := s.node("a1").Node().Archive()
+		source := retrieve.NewSource(retrieve.SourceConfig{Ring: a.Ring(), Catalog: s.node("a1").Node().Catalog(), Store: a.Store(), Copy: slowCopy{}})
+		for _, want := range []string{"NEARLINE", ""} {
+			got, err := source.Outage().Availability(t.Context(), s.node("a1").Node().Catalog().Reader, s.objects[0].study, "", "")
+			if got != want || err != nil {
+				t.Errorf("got %q, %v; want %q", got, err, want)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+type slowCopy struct{}
+
+func (slowCopy) Answers(context.Context) bool { return true }
+
+func (slowCopy) HasPack(context.Context, *catalog.Pack) (bool, error) {
+	time.Sleep(2 * time.Second)
+	return true, nil
 }

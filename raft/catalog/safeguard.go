@@ -99,6 +99,21 @@ func (r *Reader) OpenRequests(ctx context.Context) (int, error) {
 	return len(open), err
 }
 
+// AwaitsErasure reports whether an approved request has yet to erase a study.
+func (r *Reader) AwaitsErasure(ctx context.Context, study string) (bool, error) {
+	open, err := r.openRequests(ctx)
+	for _, id := range open {
+		q, err := r.Request(ctx, id)
+		if err != nil {
+			return false, err
+		}
+		if q.Kind == EraseStudies && q.State == RequestApproved && slices.Contains(q.Studies, study) {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
 func (r *Reader) openRequests(ctx context.Context) ([][16]byte, error) {
 	return collect(eachRow(ctx, r, tableRequestOpen, func(key, _ []byte) ([16]byte, error) {
 		if len(key) != 18 {
