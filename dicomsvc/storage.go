@@ -56,7 +56,10 @@ func (a *Archive) offsiteConfig() offsite.Config {
 		Policy: a.cfg.Copy, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Store: a.store,
 		Meter: &a.meter, Local: a.cfg.Local, Now: a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
 		PackRef: a.source.PackRef, Verify: a.scrubber.Verify, Pin: a.sealer.Pin, OfferDamaged: a.scrubber.OfferDamaged,
-		Back:    func() offsite.BackStatus { return offsite.BackStatus(a.scrubber.Shortfall()) },
+		Back: func() offsite.BackStatus {
+			s := a.scrubber.Shortfall()
+			return offsite.BackStatus{Looked: s.Looked, Left: s.Left, Failed: s.Failed, Stranded: s.Stranded}
+		},
 		Rebuilt: func() int64 { return a.repairer.Status().MadeBytes },
 	}
 }

@@ -44,7 +44,7 @@ func (n *Node) openSafety() {
 			stats := n.archive.Store().Journal().Stats()
 			return demand, stats.Bytes - stats.HotBytes, err
 		},
-		Missing:      func() int { return n.archive.Scrubber().Shortfall().Left },
+		Missing:      func() int { s := n.archive.Scrubber().Shortfall(); return s.Left - s.Lost },
 		IsFull:       func() bool { return errors.Is(n.archive.Store().Ready(), journal.ErrFull) },
 		RepairLimit:  n.cfg.Repair.Rate,
 		RepairRate:   func() float64 { return n.archive.Repairer().Status().Rate },

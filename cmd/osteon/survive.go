@@ -112,7 +112,7 @@ func survivalText(s place.Survive, ended string) string {
 	case place.SurviveNone:
 		return "would not survive another failure"
 	case safety.SurviveUnknown:
-		return "not known yet: the node is still counting; run osteon survive to wait for the result"
+		return "not known yet: the node is still counting, or nodes lack shards; run osteon survive to learn more"
 	}
 	return "survives " + s.Phrase()
 }

@@ -31,6 +31,8 @@ type Shortfall struct {
 	Looked time.Time
 	// Left counts the packs with a missing or damaged shard, and Failed those whose last attempt failed.
 	Left, Failed int
+	// Lost counts those of Failed of which the ring has too few shards.
+	Lost int
 	// Stranded counts the packs with too few places on live nodes. Only a restore counts them.
 	Stranded int
 }
@@ -47,7 +49,12 @@ func (p *Scrubber) Shortfall() Shortfall {
 	failed := map[place.PackID]bool{}
 	for key, d := range p.damaged {
 		if d.tries > 0 {
-			failed[key.pack] = true
+			failed[key.pack] = failed[key.pack] || d.beyond
+		}
+	}
+	for _, isLost := range failed {
+		if isLost {
+			s.Lost++
 		}
 	}
 	s.Failed += len(failed)

@@ -118,6 +118,17 @@ func TestForecastsCountTheMissingShardsOfOtherNodes(t *testing.T) {
 		if r := sure(as.Survive(t.Context(), 0)); r.Survives.Data != safety.SurviveUnknown || len(r.Advice) != 1 {
 			t.Errorf("survive: got %s and %q", r.Survives.Data, r.Advice)
 		}
+		b := s.node("b1").Node()
+		if got := sure(b.Health().Status(t.Context())).Survives.Data; got != safety.SurviveUnknown {
+			t.Errorf("status: got %s", got)
+		}
+		for name, want := range map[string]int{"a1": 0, "c1": 1} {
+			if r := sure(s.change("b1", name, "restart-check", safety.DutyRequest{})); len(r.Stops) != want {
+				t.Errorf("restart of %s: got %q", name, r.Stops)
+			}
+		}
+		_, err := b.Duties().ChangeSite(t.Context(), operator, "c", "pause", safety.DutyRequest{})
+		s.wantError(err, "node a1 has yet to rebuild 1 shard")
 		s.refuse()
 		s.ring.Await("the shard counts again", func() bool { return sure(as.Survive(t.Context(), 0)).Survives.Data == place.SurviveSite })
 	})

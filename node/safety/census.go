@@ -120,13 +120,13 @@ func (as *Assessor) Run(ctx context.Context) {
 	}})
 }
 
-// SurviveUnknown replaces the level of the stored data while a large archive is being counted. In a
-// forecast it means that nodes lack shards which the catalog lists.
+// SurviveUnknown replaces the level of the stored data while a large archive is being counted,
+// and while nodes lack shards which the catalog lists.
 const SurviveUnknown place.Survive = "unknown"
 
 // Current returns the losses that the ring and its stored data survive, without a long wait. In a
 // large archive, Data comes from the count that began at counted. If the nodes have changed since
-// that count, Data is SurviveUnknown.
+// that count, or lack shards, Data is SurviveUnknown.
 func (as *Assessor) Current(ctx context.Context, nodes []place.Node, voters map[place.NodeID]bool) (s Survival, counted time.Time, err error) {
 	stored, err := as.census(ctx, 0)
 	if err != nil {
@@ -141,6 +141,9 @@ func (as *Assessor) Current(ctx context.Context, nodes []place.Node, voters map[
 	default:
 		s.Data = SurviveUnknown
 	}
+	soon, cancel := context.WithTimeout(ctx, conditionGlance)
+	defer cancel()
+	as.conditions(soon, nodes).shortfall(nodes, &s.Data)
 	return s, counted, nil
 }
 

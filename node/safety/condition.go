@@ -15,8 +15,8 @@ import (
 	"osteon/raft/link"
 )
 
-// conditionWait bounds the wait of a forecast for the other nodes.
-const conditionWait = 2 * time.Second
+// conditionWait bounds the wait of a forecast for the other nodes, and conditionGlance that of a status.
+const conditionWait, conditionGlance = 2 * time.Second, 300 * time.Millisecond
 
 // A condition holds the facts of a forecast that neither the catalog nor gossip has.
 type condition struct {
@@ -79,22 +79,48 @@ func (as *Assessor) conditions(ctx context.Context, nodes []place.Node) conditio
 // shortfall returns advice while shards are not where the catalog lists them, as after a restore.
 // The level of the stored data is then unknown, unless some are unreadable in any case.
 func (c conditions) shortfall(nodes []place.Node, data *place.Survive) *Advice {
-	var lacks []string
-	for _, n := range nodes {
-		if missing := c[n.ID].Missing; missing > 0 {
-			lacks = append(lacks, fmt.Sprintf("node %s has yet to rebuild %s", n.Name, plural(missing, "shard", "shards")))
-		}
-	}
-	if len(lacks) == 0 {
+	lacks := c.lacks(nodes)
+	if lacks == "" {
 		return nil
 	}
-	if slices.Sort(lacks); *data != place.SurviveLost {
+	if *data != place.SurviveLost {
 		*data = SurviveUnknown
 	}
 	return &Advice{
-		Found:  strings.Join(lacks, " and ") + ", so more studies may be at risk than are counted here",
+		Found:  lacks + ", so more studies may be at risk than are counted here",
 		Remedy: "Stop no other node until they are back. Follow the work with osteon scrub status on each of these nodes.",
 	}
+}
+
+// lacks names the live nodes that miss shards. It is empty if there are none.
+func (c conditions) lacks(nodes []place.Node) string {
+	var lacks []string
+	for _, n := range nodes {
+		if missing := c[n.ID].Missing; missing > 0 && n.Live {
+			lacks = append(lacks, fmt.Sprintf("node %s has yet to rebuild %s", n.Name, plural(missing, "shard", "shards")))
+		}
+	}
+	slices.Sort(lacks)
+	return strings.Join(lacks, " and ")
+}
+
+// doubts returns a reason not to go on with only the live nodes of then, if the catalog counts on
+// shards that these nodes lack. f is the Preflight of that change.
+func (as *Assessor) doubts(ctx context.Context, then []place.Node, f Preflight) ([]string, error) {
+	known := as.conditions(ctx, then)
+	lacks := known.lacks(then)
+	if lacks == "" || f.Shards == 0 || f.After.Data == place.SurviveLost {
+		return nil, nil
+	}
+	worst := slices.Clone(then)
+	for i, n := range worst {
+		worst[i].Live = n.Live && known[n.ID].Missing == 0
+	}
+	f, err := as.Preflight(ctx, worst, nil, place.NodeID{}, nil)
+	if err != nil || f.After.Data != place.SurviveLost {
+		return nil, err
+	}
+	return []string{"some studies may become unreadable, because " + lacks}, nil
 }
 
 // receivers returns the nodes as they are for stores, and the names of those that are too full.

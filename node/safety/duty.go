@@ -167,6 +167,12 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 	if duty != catalog.DutyCordoned {
 		r.Stops = append(du.stops(then, voters, r.Preflight), du.committedEarlier(before, then)...)
 	}
+	if live && (!known || duty >= catalog.DutyRevoked) {
+		doubts, err := du.assessor.doubts(ctx, then, r.Preflight)
+		if r.Stops = append(r.Stops, doubts...); err != nil {
+			return r, err
+		}
+	}
 	if duty == catalog.DutyCordoned || duty == catalog.DutyDraining {
 		before[at].Cordoned, before[at].Draining = false, false
 		if promise := du.policy.promise(); place.Check(before, promise) == nil && place.Check(then, promise) != nil {
@@ -381,7 +387,11 @@ func (du *Duties) ChangeSite(ctx context.Context, by catalog.Principal, site pla
 	command := catalog.PauseSite{Site: site, Seen: seen}
 	if act == "pause" {
 		until := du.env.Now().Add(pause).UTC().Truncate(time.Second)
-		r.Stops, r.Until = du.stops(then, du.member.Voters(), r.Preflight), &until
+		doubts, err := du.assessor.doubts(ctx, then, r.Preflight)
+		if err != nil {
+			return r, err
+		}
+		r.Stops, r.Until = append(du.stops(then, du.member.Voters(), r.Preflight), doubts...), &until
 		command.Until, command.Why = until, req.Why
 		if others := du.pausedBesides(site); len(others) > 0 && !req.Force && !req.DryRun {
 			return r, fmt.Errorf("site %s is already paused; run osteon site resume %[1]s first, "+

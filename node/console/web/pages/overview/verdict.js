@@ -157,7 +157,7 @@ function allAnswer(status, problems, checked) {
  */
 function margin(level) {
   if (level === "unknown") {
-    return "The node is counting which images are protected. In a large archive that takes minutes.";
+    return "The node is counting which images are protected, or nodes are rebuilding missing shards.";
   }
   if (level === "none") return "Some images have no spare: one more failure would make them unreadable.";
   return `You can still lose ${losses[level]} and read every image.`;
