@@ -55,6 +55,7 @@ var rooms = map[string]int{
 	"node/console/ohif":            0,
 	"node/console":                 26,
 	"node/auth":                    26,
+	"node/internal/line":           26,
 	"node/idp":                     28,
 	"node/people":                  27,
 	"node/member":                  25,
@@ -160,6 +161,9 @@ var rooms = map[string]int{
 	"raft/studyindex": 2,
 	"erasure/memo":    0,
 	"erasure/dense":   2,
+	"erasure/flow":    2,
+
+	"erasure/internal/shelf": 1,
 
 	"dicomsvc/deid/internal/mp4":  0,
 	"dicomsvc/wrap/internal/bmp":  0,

@@ -122,6 +122,7 @@ const (
 	KindUpload        Kind = 16
 	kindRelay         Kind = 17 // asks to pass a tunnel on to a third node
 	kindTunnel        Kind = 18 // a tunnel that was passed on
+	KindPaced         Kind = 19 // carries a stream of another kind: see package flow
 )
 
 // Class says which connection to a peer carries a stream. Streams of different classes do not wait for each other.

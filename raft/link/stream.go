@@ -48,6 +48,9 @@ func WriteParts(s Stream, head, body []byte) error {
 		_, err := l.writeParts(head, body)
 		return err
 	}
+	if w, ok := s.(interface{ WriteParts(head, body []byte) error }); ok {
+		return w.WriteParts(head, body)
+	}
 	if _, err := s.Write(head); err != nil || len(body) == 0 {
 		return err
 	}
@@ -58,6 +61,9 @@ func WriteParts(s Stream, head, body []byte) error {
 // Worn says that a stream which is used for message after message should be closed and opened anew, because its connection has
 // encrypted much under one key, or is in a tunnel, which closes once a better route works.
 func Worn(s Stream) bool {
+	if w, ok := s.(interface{ Unwrap() Stream }); ok {
+		return Worn(w.Unwrap())
+	}
 	if q, ok := s.(*stream); ok {
 		return q.way != overUDP
 	}
