@@ -28,6 +28,7 @@ import (
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/workflow"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
@@ -124,6 +125,8 @@ type Callbacks struct {
 	Damaged func(pack place.PackID, index int)
 	// Arrived is told how many more bytes another node has sent for this node's journal.
 	Arrived func(n int)
+	// Scheduler orders the work of the node.
+	Scheduler *flow.Scheduler
 }
 
 type (
@@ -208,6 +211,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.scrubber = repair.NewScrubber(a.scrubberConfig())
 	store, err := cfg.Store(Callbacks{
 		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.scrubber.NoteDamage, Arrived: a.meter.Arrive,
+		Scheduler: a.meter.Scheduler(),
 	})
 	if err != nil {
 		a.backlog.Close()
@@ -216,7 +220,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.store = store
 	a.source = retrieve.NewSource(retrieve.SourceConfig{
 		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
-		HashReads: cfg.HashReads, Copy: lateCopier{a},
+		HashReads: cfg.HashReads, Copy: lateCopier{a}, Scheduler: a.meter.Scheduler(), Now: cfg.Now,
 	})
 	a.workflowService = workflow.New(workflow.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Backlog: a.backlog, Tasks: a.tasks,

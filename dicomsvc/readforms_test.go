@@ -292,7 +292,7 @@ func TestReadFollowsPlainCopyIntoContainer(t *testing.T) {
 	f.checkReads("after the seal", o)
 }
 
-// A hot copy has the bytes of its pack. If it is damaged, the pack serves the read and the copy goes.
+// A warmed study stays compressed. If a hot copy is damaged, the pack serves the read and the copy goes.
 func TestHotCopyIsAContainer(t *testing.T) {
 	t.Parallel()
 	f := newForms(t, nil)
@@ -302,10 +302,13 @@ func TestHotCopyIsAContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the study is warm", func() bool { return m.archive.Warmer().Status().Brought == 1 })
-	hot := f.storedAt(m)
-	if !bytes.Equal(hot, f.storedAt(f.holders[0])) || len(hot) == 0 || len(hot) > len(f.data)/2 {
-		t.Fatalf("the hot copy has %d of %d bytes, want the container that was received", len(hot), len(f.data))
+	if cached := m.archive.Warmer().Status().CachedBytes; cached == 0 || cached > int64(len(f.data)/2) {
+		t.Fatalf("the cache has %d of %d bytes, want the container that was received", cached, len(f.data))
 	}
+	f.checkReads("cached copy", f.open(m))
+	m = f.holders[0]
+	eventually(t, "the record is a hot copy", func() bool { return m.archive.Warmer().Status().Instances == 1 })
+	hot := f.storedAt(m)
 	f.checkReads("hot copy", f.open(m))
 	f.replace(m, flippedAt(hot, 60))
 	f.checkReads("damaged hot copy", f.open(m))

@@ -231,14 +231,16 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				return r.decide(acked, sameSite)
 			}
 		case <-slow.C:
-			r.blameLate()
-			r.dropOutrun()
-			r.hedge()
+			if !r.isYielding() {
+				r.blameLate()
+				r.dropOutrun()
+				r.hedge()
+			}
 			slow.Reset(cfg.SecondAfter)
 		case <-pause.C:
 			r.askAgain()
 		case <-halftime.C:
-			if late = r.degraded == AckLocal; late && !sameSite {
+			if late = r.degraded == AckLocal; late && !sameSite && !r.isYielding() {
 				r.startHere()
 			}
 		case <-deadline.C:

@@ -64,9 +64,12 @@ type testStore struct {
 
 // testMesh joins stores in one process; a stream is a pipe, and faults are the receiver's.
 type testMesh struct {
-	t     testing.TB
-	nodes []*testStore
-	wait  sync.WaitGroup
+	line   *testLine // nil: streams take no time
+	packID byte      // of the next pack
+	isOld  bool      // the ring is below edition 7
+	t      testing.TB
+	nodes  []*testStore
+	wait   sync.WaitGroup
 
 	mu   sync.Mutex
 	list []place.Node
@@ -119,6 +122,13 @@ func (m meshOf) OpenStream(ctx context.Context, id place.NodeID, class link.Clas
 		return nil, ctx.Err()
 	}
 	near, far := net.Pipe()
+	if line := m.mesh.line; line != nil {
+		nearEnd := far
+		var farEnd net.Conn
+		farEnd, far = net.Pipe()
+		line.carry(&m.mesh.wait, nearEnd, farEnd)
+		line.carry(&m.mesh.wait, farEnd, nearEnd)
+	}
 	to.mu.Lock()
 	to.streams = append(to.streams, near, far)
 	handle := to.handlers[kind]
@@ -244,7 +254,7 @@ func openStores(t testing.TB, layout string, ack Ack) *testMesh {
 	for i, s := range m.nodes {
 		s.Store, err = Open(Config{
 			FS: fs, Dir: fmt.Sprint(i), Ring: ringID, Self: s.node.ID, Site: s.node.Site, Disk: s.node.Disk, Vault: keys,
-			Mesh: meshOf{m, s}, Ack: ack, Topology: m.topology, PeersReport: func() bool { return true },
+			Mesh: meshOf{m, s}, Ack: ack, Topology: m.topology, PeersReport: func() bool { return !m.isOld },
 			Journal: JournalLimits{SegmentBytes: 32 << 20},
 			Held: func(journal.Key, []byte, place.NodeID) {
 				s.mu.Lock()

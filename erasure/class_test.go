@@ -18,6 +18,7 @@ type streamClass struct {
 func TestSealingAndRepairUseTheShardClass(t *testing.T) {
 	t.Parallel()
 	m := openStores(t, "aabbcca", testAck)
+	m.isOld = true // the streams then show their own kinds
 	expect := func(step string, class link.Class, kinds ...link.Kind) {
 		t.Helper()
 		got, want := map[streamClass]bool{}, map[streamClass]bool{}

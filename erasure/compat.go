@@ -117,3 +117,18 @@ func (a *anyForm) CopyRange(ctx context.Context, w io.Writer, off, n int64) erro
 		}
 	}
 }
+
+// A Scan serves one client that reads many small objects, such as the instances of a study. It reads
+// them with Intent.Ahead. The zero value works, and it is safe for concurrent use.
+type Scan struct{}
+
+// Expect does nothing.
+func (*Scan) Expect(place.PackID, int64, int64) {}
+
+// CopyRange is SealedPack.CopyRange for one whole object of p.
+func (*Scan) CopyRange(ctx context.Context, p *SealedPack, w io.Writer, off, n int64) error {
+	return p.CopyRange(WithIntent(ctx, Intent{Ahead: true}), w, off, n)
+}
+
+// Close does nothing.
+func (*Scan) Close() {}

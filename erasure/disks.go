@@ -17,6 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/erasure/direct"
+	"osteon/erasure/flow"
+	"osteon/erasure/internal/shelf"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -74,9 +76,11 @@ type disk struct {
 
 	journal *journal.Journal // nil unless it is the first disk
 	log     *slog.Logger     // set together with journal
+	cached  *shelf.Shelf     // the same
 	claimed atomic.Int64     // by the shards that are being rebuilt
 	lent    atomic.Int64     // see room.Disk.Lent
 
+	order  flow.Disk
 	space  space
 	errors atomic.Int64
 	fault  atomic.Pointer[error] // the first cause
@@ -417,10 +421,14 @@ func (s *Store) openOn(d *disk, pack place.PackID, encode place.EncodeID, index 
 	return &heldShard{r, d}, nil
 }
 
-// openAny opens a shard on the first disk that has a readable file of it.
-func (s *Store) openAny(pack place.PackID, encode place.EncodeID, index int) (*heldShard, error) {
+// openAny opens a shard on the first disk that has a readable file of it. It begins with the likely one.
+func (s *Store) openAny(pack place.PackID, encode place.EncodeID, index int, likely place.DiskID) (*heldShard, error) {
 	var first error
-	for _, d := range s.all() {
+	disks := s.all()
+	if i := slices.IndexFunc(disks, func(d *disk) bool { return d.id == likely }); i > 0 {
+		disks = slices.Concat(disks[i:i+1], disks[:i], disks[i+1:])
+	}
+	for _, d := range disks {
 		r, err := s.openOn(d, pack, encode, index)
 		if err == nil {
 			return r, nil
@@ -434,6 +442,11 @@ func (s *Store) openAny(pack place.PackID, encode place.EncodeID, index int) (*h
 
 // ReadShard makes it a ShardSource.
 func (h *heldShard) ReadShard(ctx context.Context, dst []byte, off int64) error {
+	leave, err := h.disk.order.Enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	return h.disk.read(LocalSource(h.Reader).ReadShard(ctx, dst, off))
 }
 

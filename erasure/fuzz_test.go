@@ -253,10 +253,10 @@ func TestShardReadsWithAndWithoutChecksum(t *testing.T) {
 	read := func(flags, answeredAs byte) error {
 		got := make([]byte, 50)
 		request := &scriptStream{in: bytes.NewReader(nil)}
-		_ = (&remoteSource{store: store, at: at, flags: answeredAs}).exchange(request, got, 30) // nobody answers yet
+		_ = (&remoteSource{store: store, at: at, flags: answeredAs}).exchange(request, got, 30, func(int) {}) // nobody answers yet
 		answer := &scriptStream{in: bytes.NewReader(request.out.Bytes())}
 		store.serveShardRead(t.Context(), answer)
-		err := (&remoteSource{store: store, at: at, flags: flags}).exchange(&scriptStream{in: bytes.NewReader(answer.out.Bytes())}, got, 30)
+		err := (&remoteSource{store: store, at: at, flags: flags}).exchange(&scriptStream{in: bytes.NewReader(answer.out.Bytes())}, got, 30, func(int) {})
 		if !bytes.Equal(got, cell[30:80]) {
 			t.Errorf("flags %d, answered as %d: read % x", flags, answeredAs, got)
 		}

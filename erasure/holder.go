@@ -10,6 +10,7 @@ import (
 	"io"
 	"time"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
 	"osteon/raft/link"
 )
@@ -80,6 +81,9 @@ func (h *holding) next(ctx context.Context) error {
 		return err
 	}
 	length := int(binary.LittleEndian.Uint32(head[1:]))
+	if flow.ClassOf(ctx) != flow.Background && h.stream.Peer().Site != h.store.cfg.Site {
+		h.store.cfg.Scheduler.Note(flow.Store)
+	}
 	var err error
 	switch {
 	case head[0] == opData && length <= partnerChunkBytes:

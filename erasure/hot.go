@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"time"
 
 	"osteon/erasure/journal"
@@ -17,7 +18,7 @@ const (
 	hotBytesUnknown = 2 << 30
 )
 
-// HotAllowed returns how many bytes of hot copies may be there now.
+// HotAllowed returns how many bytes the hot copies and the read cache together may take now.
 func (s *Store) HotAllowed() int64 {
 	free, total, err := s.cfg.Free()
 	known := err == nil && total > 0
@@ -29,21 +30,18 @@ func (s *Store) HotAllowed() int64 {
 		allowed = hotBytesUnknown
 	}
 	if lacking := (room.Disk{Free: free, Total: total, IsFirst: true}).HotExcess(); known && lacking > 0 {
-		allowed = max(0, min(allowed, s.journal.Stats().HotBytes-lacking))
+		allowed = max(0, min(allowed, s.journal.Stats().HotBytes+s.cache.Bytes()-lacking))
 	}
 	return allowed
 }
 
-// Evict removes the hot copies that have to go, those first that were not read for longest, and journal records that are no longer needed.
+// Evict removes the hot copies and the cached ranges that have to go, those first that were not read
+// for longest. It also removes the journal records that are no longer needed.
 func (s *Store) Evict() error {
-	keep := journal.Keep{Bytes: s.HotAllowed(), Objects: s.cfg.Journal.HotInstances}
-	if keep.Objects == 0 {
-		keep.Objects = hotInstancesDefault
-	}
-	age := s.cfg.Journal.HotAge
-	if age == 0 {
-		age = hotAgeDefault
-	}
-	keep.Since = s.cfg.Now().Add(-age)
-	return s.journal.EvictTo(keep)
+	both, limits := s.HotAllowed(), s.cfg.Journal
+	since := s.cfg.Now().Add(-cmp.Or(limits.HotAge, hotAgeDefault))
+	s.cache.shelf.Trim(s.cache.Allowed(), since)
+	return s.journal.EvictTo(journal.Keep{
+		Bytes: max(0, both-s.cache.Bytes()), Objects: cmp.Or(limits.HotInstances, hotInstancesDefault), Since: since,
+	})
 }

@@ -35,6 +35,8 @@ const (
 	freeAskEvery = time.Second
 	// appendIdle bounds the silence of a sender in the middle of an object at the receiving holder.
 	appendIdle = 30 * time.Second
+	// yieldingIdle does so for a shard of background work, whose sender waits for its slowest holder.
+	yieldingIdle = 15 * time.Minute
 	// answerSoon is how long a reader waits for the answer of one holder while there is another: a dead one is
 	// not known to be dead for a second or two.
 	answerSoon = 500 * time.Millisecond

@@ -417,7 +417,7 @@ func (r *PackReader) SeriesHeaders(ctx context.Context, section int, s ManifestS
 	if from < 0 || n < 0 || from > region.bytes || n > region.bytes-from {
 		return fmt.Errorf("headers outside the manifest: %w", ErrManifest)
 	}
-	if err := r.stream(ctx, nil, region.plain+from, n, cut.write); err != nil {
+	if err := r.stream(ctx, region.plain+from, n, cut.write); err != nil {
 		return err
 	}
 	if cut.group != len(s.Groups) {

@@ -122,7 +122,14 @@ func (s *Store) CheckShard(ctx context.Context, ref PackRef, index int, root [32
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	got, err := r.VerifyPaced(ctx, pace)
+	got, err := r.VerifyPaced(ctx, func(n int64) error {
+		if pace != nil {
+			if err := pace(n); err != nil {
+				return err
+			}
+		}
+		return d.order.Yield(ctx)
+	})
 	err = d.read(err)
 	switch {
 	case errors.Is(err, shard.ErrCorrupt):
@@ -138,7 +145,7 @@ func (s *Store) CheckShard(ctx context.Context, ref PackRef, index int, root [32
 
 // ShardFile gives the whole file of a shard of this node, as it lies on the disk, to take.
 func (s *Store) ShardFile(ref PackRef, index int, take func(r io.Reader, size int64) error) (err error) {
-	r, err := s.openShard(shardAddress{ref.Pack, ref.Encode, index, ref.Generation})
+	r, err := s.openShard(shardAddress{ref.Pack, ref.Encode, index, ref.Generation}, ref.Placement[index].Disk)
 	if err != nil {
 		return err
 	}

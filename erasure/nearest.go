@@ -55,3 +55,20 @@ func (d *distances) sort(cfg *Config, nodes []place.Node) {
 	}
 	slices.SortStableFunc(nodes, func(a, b place.Node) int { return cmp.Compare(rank(a), rank(b)) })
 }
+
+// order makes a reader prefer the shards of nearer sites among those of other sites.
+func (d *distances) order(cfg *Config, r *PackReader, slots place.Placement) {
+	var far []place.Node
+	for _, i := range r.order {
+		if r.spec.Sources[i].Cost == 2 {
+			far = append(far, place.Node{ID: slots[i].Node, Site: slots[i].Site})
+		}
+	}
+	d.sort(cfg, far)
+	rank := func(i int) int {
+		return slices.IndexFunc(far, func(n place.Node) bool { return n.ID == slots[i].Node })
+	}
+	slices.SortStableFunc(r.order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(r.spec.Sources[a].Cost, r.spec.Sources[b].Cost), cmp.Compare(rank(a), rank(b)))
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/raft/link"
@@ -171,6 +172,7 @@ func (o *held) copyRemote(ctx context.Context, node place.NodeID, patience time.
 }
 
 func (o *held) askRemote(ctx context.Context, node place.NodeID, patience time.Duration, w io.Writer, off, n int64) error {
+	flow.Charge(ctx, n)
 	opening, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	st, err := o.store.cfg.Mesh.OpenStream(opening, node, link.ClassBulk, link.KindJournalRead)
@@ -259,7 +261,7 @@ func (s *Store) answerJournalRead(ctx context.Context, st link.Stream) error {
 	}
 	off := int64(binary.LittleEndian.Uint64(request[33:]))
 	n := int64(binary.LittleEndian.Uint64(request[41:]))
-	object, err := s.journal.OpenObject(journal.Key(request[1:33]))
+	object, err := s.cache.forPeer(ctx, journal.Key(request[1:33]))
 	if err != nil {
 		_, werr := st.Write(append([]byte{1}, make([]byte, 8)...))
 		return errors.Join(err, werr, st.CloseWrite())
@@ -274,7 +276,7 @@ func (s *Store) answerJournalRead(ctx context.Context, st link.Stream) error {
 	if _, err := out.Write(answer); err != nil {
 		return err
 	}
-	if _, err := object.CopyRange(out, off, n); err != nil {
+	if err := object.CopyRange(ctx, out, off, n); err != nil {
 		return err
 	}
 	if err := out.Flush(); err != nil {

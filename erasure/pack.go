@@ -166,6 +166,11 @@ type region struct {
 func (r region) chunks() int64      { return (r.bytes + chunkBytes - 1) / chunkBytes }
 func (r region) cipherBytes() int64 { return r.bytes + r.chunks()*tagBytes }
 
+// sealedRange returns the stream bytes of the chunks that hold n > 0 bytes at off of the region.
+func (r region) sealedRange(off, n int64) (from, to int64) {
+	return r.cipher + off/chunkBytes*sealedBytes, r.cipher + min(((off+n-1)/chunkBytes+1)*sealedBytes, r.cipherBytes())
+}
+
 // chain fills in where each region begins.
 func chain(regions []region) {
 	var plain, cipherAt, chunk int64

@@ -18,7 +18,7 @@ func (r *PackReader) copyDense(ctx context.Context, w io.Writer, off, n int64) e
 	if len(r.regions) != 2 {
 		return fmt.Errorf("read pack %v at %d: %w", r.spec.Pack, off, ErrRange)
 	}
-	pack := dense.Pack{ID: r.spec.Encode, Stored: r, DataBytes: r.regions[0].bytes}
+	pack := dense.Pack{ID: r.spec.Encode, Stored: denseBytes{r}, DataBytes: r.regions[0].bytes}
 	switch err := r.decoded.CopyRange(ctx, pack, w, off-dense.Base, n); {
 	case errors.Is(err, dense.ErrRange):
 		return fmt.Errorf("read pack %v at %d: %w", r.spec.Pack, off, ErrRange)
@@ -27,6 +27,18 @@ func (r *PackReader) copyDense(ctx context.Context, w io.Writer, off, n int64) e
 	default:
 		return err
 	}
+}
+
+// denseBytes are the stored bytes of a dense pack.
+type denseBytes struct{ *PackReader }
+
+// CopyRange fetches nothing ahead for the directory, which is at the end and is read before any image.
+func (d denseBytes) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
+	const trailerMax = 32
+	if off+n >= d.regions[0].bytes-trailerMax {
+		ctx = WithIntent(ctx, Intent{Keep: IntentOf(ctx).Keep})
+	}
+	return d.PackReader.CopyRange(ctx, w, off, n)
 }
 
 // An emitter is a writer that takes all or fails.

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/shard"
 )
 
@@ -91,6 +93,18 @@ type read struct {
 	buf  *[]byte
 	slow bool // did not answer within the hedge time
 	err  error
+
+	arrived atomic.Int64 // bytes so far, if the source tells
+	seen    int64        // of them, at the last look
+	looks   int
+}
+
+// isMoving reports whether bytes have arrived since its last call. A read that trickles for too long
+// does not count.
+func (rd *read) isMoving() bool {
+	before := rd.seen
+	rd.seen, rd.looks = rd.arrived.Load(), rd.looks+1
+	return rd.seen > before && rd.looks <= movingLooks
 }
 
 // fetch gets the pieces of one stripe. One goroutine runs it and decides everything; reads run in
@@ -159,16 +173,17 @@ func (f *fetch) attempt(ctx context.Context) error {
 		}
 		if f.fresh {
 			f.fresh = false
-			timer.Reset(f.patience())
+			timer.Reset(f.patience(ctx))
 		}
 		select {
 		case got := <-f.results:
 			f.take(ctx, got)
 		case <-timer.C:
 			for read := range f.flying {
-				read.slow = true
+				// A hedge loads a full line more, so background work waits for one more look.
+				read.slow = read.slow || !read.isMoving() && (read.looks > 1 || flow.ClassOf(ctx) != flow.Background)
 			}
-			timer.Reset(f.patience())
+			timer.Reset(f.patience(ctx))
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -225,8 +240,8 @@ func (f *fetch) start(ctx context.Context, i int, s span) {
 		if now != nil {
 			began = now()
 		}
-		rd.err = src.Shard.ReadShard(ctx, *rd.buf, off)
-		if now != nil && src.Pace != nil && rd.err == nil {
+		rd.err = readShard(ctx, src.Shard, *rd.buf, off, func(n int) { rd.arrived.Store(int64(n)) })
+		if now != nil && src.Pace != nil && rd.err == nil && flow.ClassOf(ctx) <= flow.Person {
 			src.Pace.Record(now().Sub(began))
 		}
 		select {
@@ -246,14 +261,7 @@ func (f *fetch) take(ctx context.Context, rd *read) {
 		f.r.slabs.put(rd.buf)
 		rd.buf = nil
 		f.failed[rd.shard] = rd.err
-		// A corrupt block says nothing of the shard's others; anything else does.
-		corrupt := errors.Is(rd.err, shard.ErrCorrupt)
-		if wasDown := f.r.down[rd.shard].Load(); corrupt || !wasDown {
-			f.r.report(rd.shard, rd.err)
-		}
-		if !corrupt {
-			f.r.down[rd.shard].Store(true)
-		}
+		f.r.blame(ctx, rd.shard, rd.err)
 		return
 	}
 	f.r.down[rd.shard].Store(false)
@@ -269,6 +277,21 @@ func (f *fetch) take(ctx context.Context, rd *read) {
 			copy(p.dst, (*rd.buf)[p.from-rd.from:p.to-rd.from])
 			p.done = true
 		}
+	}
+}
+
+// blame reports a shard whose read has failed, and asks it last if it is out of reach.
+func (r *PackReader) blame(ctx context.Context, i int, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	// A corrupt block says nothing of the shard's others; anything else does.
+	corrupt := errors.Is(err, shard.ErrCorrupt)
+	if wasDown := r.down[i].Load(); corrupt || !wasDown {
+		r.report(i, err)
+	}
+	if !corrupt {
+		r.down[i].Store(true)
 	}
 }
 
@@ -456,14 +479,14 @@ func (f *fetch) markShy() {
 }
 
 // patience returns how long to wait for the reads that fly.
-func (f *fetch) patience() time.Duration {
+func (f *fetch) patience(ctx context.Context) time.Duration {
 	wait := time.Duration(0)
 	for rd := range f.flying {
 		if !rd.slow {
 			wait = max(wait, f.r.spec.Sources[rd.shard].hedgeAfter(f.r.spec.Hedge))
 		}
 	}
-	if wait == 0 {
+	if wait == 0 || flow.ClassOf(ctx) > flow.Person {
 		return hedgeMost
 	}
 	return wait

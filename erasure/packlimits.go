@@ -6,6 +6,8 @@ const (
 	// chunkBytes is the unit of encryption: small enough that a thumbnail's range costs little more
 	// than itself, large enough that tags and calls cost nothing beside the bytes.
 	chunkBytes = 64 << 10
+	// sealedBytes is what a whole chunk takes of the stream.
+	sealedBytes = chunkBytes + tagBytes
 	// cellBytesUsual keeps a whole slice in two or three cells, read in parallel, and the memory of a
 	// stripe of the widest geometry at 5 MiB. A small pack needs no smaller cells: its last stripe is cut
 	// short.
@@ -27,23 +29,13 @@ const (
 	copyCells = 3
 	// sharedFor is how long an open pack takes further readers. Then they get another, which knows of nodes that came and shards that were mended.
 	sharedFor = 2 * time.Second
-	// scanObjectMax is the largest object that a Scan reads through shared stripes. A larger one
-	// wastes little at its borders.
-	scanObjectMax = 1 << 20
-	// scanRanges is how many expected objects a Scan remembers: more than are read at once.
-	scanRanges = 16
-	// scanCellsMin is how many cells of a pack of copies a Scan treats as one stripe.
-	scanCellsMin = 2
-	// A Scan keeps scanKeptBytes of stripes for later reads, and at least scanKeptMin stripes.
-	scanKeptBytes = 2 << 20
-	scanKeptMin   = 2
-	// scanBytesMax bounds the stripes of all Scans of a node. Beyond it each read fetches its own range.
-	scanBytesMax = 24 << 20
 	// hedgeLeast and hedgeUsual bound when a slow source gets a second read beside it: never
 	// before hedgeLeast, and after hedgeUsual where nothing has been measured.
 	hedgeLeast = 10 * time.Millisecond
 	hedgeUsual = 150 * time.Millisecond
 	hedgeMost  = 2 * time.Second
+	// movingLooks is how many times a read whose bytes are arriving may outlast its hedge time.
+	movingLooks = 8
 	// overtakenMax is how many reads in a row may be overtaken before a source counts as slow: by design one in twenty is hedged.
 	overtakenMax = 3
 	// paceSamples is how many latencies a Pace remembers: enough for a 95th percentile, few enough

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -74,6 +75,7 @@ type PackReader struct {
 	reading  sync.WaitGroup
 	slabs    *slabs
 	decoded  *dense.Cache
+	cached   *cachedPack // nil: every read goes to the shards
 
 	fallback *PackReader // may be nil
 	fellBack atomic.Bool
@@ -193,7 +195,7 @@ func (r *PackReader) Close() error {
 // [ErrPackCorrupt], those of ctx.
 func (r *PackReader) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	done := 0
-	err := r.stream(ctx, nil, off, int64(len(p)), func(b []byte) error {
+	err := r.stream(ctx, off, int64(len(p)), func(b []byte) error {
 		done += copy(p[done:], b)
 		return nil
 	})
@@ -203,11 +205,7 @@ func (r *PackReader) ReadAt(ctx context.Context, p []byte, off int64) (int, erro
 // CopyRange writes the n bytes of plaintext at address off to w, fetching the next stripes while it writes.
 // Every byte was authenticated before it is written. Errors as of ReadAt, and w's.
 func (r *PackReader) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
-	return r.copyRange(ctx, nil, w, off, n)
-}
-
-func (r *PackReader) copyRange(ctx context.Context, scan *Scan, w io.Writer, off, n int64) error {
-	return r.stream(ctx, scan, off, n, func(b []byte) error {
+	return r.stream(ctx, off, n, func(b []byte) error {
 		_, err := w.Write(b)
 		return err
 	})
@@ -227,8 +225,8 @@ func (r *PackReader) ManifestBytes(ctx context.Context, section int) ([]byte, er
 	return b, err
 }
 
-// stream emits the plaintext [off, off+n) in order, region by region. scan may be nil.
-func (r *PackReader) stream(ctx context.Context, scan *Scan, off, n int64, emit func([]byte) error) error {
+// stream emits the plaintext [off, off+n) in order, region by region.
+func (r *PackReader) stream(ctx context.Context, off, n int64, emit func([]byte) error) error {
 	if n == 0 {
 		return nil
 	}
@@ -244,7 +242,7 @@ func (r *PackReader) stream(ctx context.Context, scan *Scan, off, n int64, emit 
 			continue
 		}
 		take := min(end, g.plain+g.bytes) - off
-		if err := r.streamRegion(ctx, scan, g, off-g.plain, take, emit); err != nil {
+		if err := r.streamRegion(ctx, g, off-g.plain, take, emit); err != nil {
 			return fmt.Errorf("read pack %v at %d: %w", r.spec.Pack, off, err)
 		}
 		off += take
@@ -256,14 +254,11 @@ func (r *PackReader) stream(ctx context.Context, scan *Scan, off, n int64, emit 
 }
 
 // streamRegion emits [off, off+n) of a region: n > 0 bytes that it has.
-func (r *PackReader) streamRegion(ctx context.Context, scan *Scan, g region, off, n int64, emit func([]byte) error) error {
+func (r *PackReader) streamRegion(ctx context.Context, g region, off, n int64, emit func([]byte) error) error {
 	s := newSealer(r.id, r.spec.Keys[g.section])
-	first, last := off/chunkBytes, (off+n-1)/chunkBytes
-	const sealedBytes = chunkBytes + tagBytes
-	from := g.cipher + first*sealedBytes
-	to := min(g.cipher+(last+1)*sealedBytes, g.cipher+g.cipherBytes())
+	from, to := g.sealedRange(off, n)
 
-	chunk := first
+	chunk := off / chunkBytes
 	carry := int(min(sealedBytes, to-from))
 	scratch := r.slabs.get(carry + int(min(emitChunks*chunkBytes, to-from)))
 	defer r.slabs.put(scratch)
@@ -294,8 +289,8 @@ func (r *PackReader) streamRegion(ctx context.Context, scan *Scan, g region, off
 		return flush()
 	}
 	cut := chunker{size: sealedBytes, left: to - from, carry: (*scratch)[:0:carry]}
-	if scan != nil { // a small object: flushing it in one piece saves the decoder a copy
-		err := scan.segments(ctx, r, g, from, to, func(b []byte) error { return cut.feed(b, open) })
+	if r.cached != nil { // flushing in one piece saves the decoder a copy
+		err := r.cached.segments(ctx, r, g, from, to, func(b []byte) error { return cut.feed(b, open) })
 		return cmp.Or(flush(), err)
 	}
 	return r.segments(ctx, from, to, func(b []byte) error {
@@ -402,8 +397,12 @@ func (r *PackReader) cipher(ctx context.Context, from, to int64) ([]byte, error)
 // authenticate: some holder passed its own checks and yet gave wrong bytes. The shards left out are
 // reported as corrupt.
 func (r *PackReader) doubt(ctx context.Context, from, to int64, open func([]byte) ([]byte, error)) ([]byte, error) {
-	tries := 0
-	for _, avoid := range suspects(r.shape.Geometry) {
+	tries, sets := 0, suspects(r.shape.Geometry)
+	if r.cached != nil { // the shards may all be good
+		r.cached.distrust(from, to)
+		sets = slices.Insert(sets, 0, nil)
+	}
+	for _, avoid := range sets {
 		if tries++; tries > doubtTriesMax {
 			break
 		}

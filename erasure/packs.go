@@ -71,12 +71,12 @@ func (s *Store) openSealed(ctx context.Context, ref PackRef, fallback Fallback, 
 		switch node := live[slot.Node]; {
 		case ref.Away != nil && ref.Away(slot.Node):
 		case slot.Node == s.cfg.Self:
-			own := &ownSource{store: s, at: at}
+			own := &ownSource{store: s, at: at, disk: slot.Disk}
 			source.Shard, source.Cost = own, 0
 			p.sources = append(p.sources, own)
 		case s.cfg.Mesh == nil || node.ID != slot.Node:
 		default:
-			remote := &remoteSource{store: s, node: slot.Node, at: at, class: class, flags: flagNoChecksum}
+			remote := &remoteSource{store: s, node: slot.Node, at: at, disk: slot.Disk, class: class, flags: flagNoChecksum}
 			source.Shard, source.Pace = remote, s.pace(slot.Node)
 			source.Down = !node.Live // it may have come back a moment ago
 			if slot.Site == s.cfg.Site {
@@ -97,6 +97,7 @@ func (s *Store) openSealed(ctx context.Context, ref PackRef, fallback Fallback, 
 	if err != nil {
 		return nil, errors.Join(s.packError(err), p.Close())
 	}
+	s.sites.order(&s.cfg, reader, ref.Placement)
 	p.reader = reader
 	return p, nil
 }
@@ -114,11 +115,7 @@ func (p *SealedPack) Size() int64 { return p.size }
 // CopyRange writes n bytes at off of the plaintext to w, decoding around shards that are missing, bad or
 // slow. Errors: ErrUnavailable, ErrPackCorrupt, ErrRange.
 func (p *SealedPack) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
-	return p.copyRange(ctx, nil, w, off, n)
-}
-
-func (p *SealedPack) copyRange(ctx context.Context, scan *Scan, w io.Writer, off, n int64) error {
-	err := p.reader.copyRange(ctx, scan, w, off, n)
+	err := p.reader.CopyRange(ctx, w, off, n)
 	if errors.Is(err, ErrTooFewShards) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

@@ -60,7 +60,7 @@ func TestReadersOfAPackShareItsStreams(t *testing.T) {
 			}
 		}
 		before.Close()
-		if left := len(reader.shared.open); left > 0 {
+		if left := len(reader.cache.open); left > 0 {
 			t.Errorf("%d packs are open and nobody reads", left)
 		}
 	})

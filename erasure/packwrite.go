@@ -23,8 +23,7 @@ type Codec struct {
 	coders      map[place.Geometry]*stripe.Coder
 	buffers     map[bufferShape]*stripe.Buffers
 
-	slabs   slabs        // has its own locks
-	scanned atomic.Int64 // bytes of the stripes that Scans hold
+	slabs slabs // has its own locks
 }
 
 type bufferShape struct {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/raft/link"
@@ -55,6 +56,7 @@ type partner struct {
 	err    error         // valid once dead is closed
 
 	progress progress
+	isBulk   bool // the copy is background work
 	// isPatient is set for a store's copy out of the journal, which holds up neither the receipt nor
 	// other work. It is given up only if it stops moving.
 	isPatient bool
@@ -71,7 +73,7 @@ type partnerMessage struct {
 func (s *Store) startPartner(ctx context.Context, node place.Node) *partner {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &partner{
-		node: node, store: s, cancel: cancel,
+		node: node, store: s, cancel: cancel, isBulk: flow.ClassOf(ctx) == flow.Background,
 		queue: make(chan partnerMessage, parcelsQueuedMax),
 		dead:  make(chan struct{}),
 	}
@@ -121,7 +123,8 @@ func (p *partner) send(m partnerMessage) {
 	default:
 	}
 	span := p.store.cfg.Ack.SecondAfter
-	if p.isPatient {
+	isPatient := p.isPatient || p.isBulk
+	if isPatient {
 		span = p.store.cfg.Ack.Wait
 	}
 	patience := time.NewTicker(span)
@@ -133,7 +136,7 @@ func (p *partner) send(m partnerMessage) {
 		case <-p.dead:
 			p.failed = true
 		case <-patience.C:
-			if _, isMoving := p.progress.within(span, p.store.cfg.Now()); !isMoving || !p.isPatient {
+			if _, isMoving := p.progress.within(span, p.store.cfg.Now()); !isMoving || !isPatient {
 				p.abandon()
 			}
 		}
@@ -170,8 +173,8 @@ func (p *partner) wait() error {
 }
 
 func (p *partner) run(ctx context.Context) error {
-	to := streamTo{p.node.ID, appendVersion}
-	if reports := p.store.cfg.PeersReport; reports != nil && reports() {
+	to := streamTo{p.node.ID, appendVersion, p.isBulk}
+	if p.store.cfg.PeersReport() {
 		to.version = appendVersionReports
 	}
 	st, used, err := p.store.appendStream(ctx, to)
@@ -247,6 +250,9 @@ func (p *partner) forward(st link.Stream, m partnerMessage) error {
 	if err := st.SetDeadline(p.store.cfg.Now().Add(appendIdle)); err != nil {
 		return err
 	}
+	if !p.isBulk && p.node.Site != p.store.cfg.Site {
+		p.store.cfg.Scheduler.Note(flow.Store)
+	}
 	for m.op == opData && len(m.data) > partnerChunkBytes {
 		if err := writeFrame(st, opData, m.data[:partnerChunkBytes]); err != nil {
 			return err
@@ -299,6 +305,7 @@ type streamPool struct {
 type streamTo struct {
 	node    place.NodeID
 	version byte
+	isBulk  bool
 }
 
 // appendStream returns a stream between two objects; used tells that it rested since the last one.
@@ -308,9 +315,13 @@ func (s *Store) appendStream(ctx context.Context, to streamTo) (st link.Stream, 
 		st := list[len(list)-1]
 		s.streams.idle[to] = list[:len(list)-1]
 		s.streams.mu.Unlock()
+		flow.Bind(ctx, st)
 		return st, true, nil
 	}
 	s.streams.mu.Unlock()
+	if !to.isBulk {
+		ctx = flow.With(ctx, func() flow.Class { return flow.Store })
+	}
 	st, err = s.cfg.Mesh.OpenStream(ctx, to.node, link.ClassBulk, link.KindJournalAppend)
 	if err != nil {
 		return nil, false, err

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 )
 
@@ -100,6 +101,11 @@ func (r *replication) isUnderWay() bool {
 	return len(r.moving(span)) > 0 || len(r.running)+len(r.again) > 0 && r.store.cfg.Now().Sub(r.brokeAt).Abs() < span
 }
 
+// isYielding reports whether a copy moves slowly on purpose, because it is background work.
+func (r *replication) isYielding() bool {
+	return flow.ClassOf(r.ctx) == flow.Background && len(r.moving(2*r.store.cfg.Ack.SecondAfter)) > 0
+}
+
 // moving returns the attempts whose holder has reported in the last span.
 func (r *replication) moving(span time.Duration) (list []*attempt) {
 	for _, a := range r.running {
@@ -118,6 +124,8 @@ func (r *replication) hedge() {
 	case len(moving) == 0:
 	case len(moving) > 1 || r.hasRaced || len(r.running) > 1 && r.store.cfg.Now().Sub(r.lastStart) < span*9/10:
 		return
+	case r.endsSoon(moving[0]):
+		return
 	default:
 		isRival := func(n place.Node) bool { return n.Site != moving[0].node.Site && n.Site != r.store.cfg.Site }
 		if i := slices.IndexFunc(r.waiting, isRival); i > 0 {
@@ -128,6 +136,14 @@ func (r *replication) hedge() {
 		r.askAgain()
 		r.startNext()
 	}
+}
+
+// endsSoon reports whether a copy that moves will arrive before the next look. A rival would then
+// only hold up the next store.
+func (r *replication) endsSoon(a *attempt) bool {
+	now := r.store.cfg.Now()
+	arrived, _ := a.progress.within(0, now)
+	return float64(r.size-arrived)*now.Sub(a.since).Seconds() < float64(arrived)*r.store.cfg.Ack.SecondAfter.Seconds() && arrived < r.size
 }
 
 // dropOutrun keeps, of the copies that move to other sites, only the one that will arrive first.

@@ -17,7 +17,7 @@ func (s *Store) Reaches(ctx context.Context, ref PackRef, index int) bool {
 	source := s.sourceOf(node, at)
 	if node == s.cfg.Self { // the caller repairs it, so no damage is reported
 		var err error
-		if source, err = s.openShard(at); err != nil {
+		if source, err = s.openShard(at, ref.Placement[index].Disk); err != nil {
 			return false
 		}
 	}
@@ -56,7 +56,6 @@ func (ref PackRef) Supplies(up func(place.NodeID) bool, off, n int64) bool {
 	if off >= dense.Base { // the read also needs the directory and the manifest
 		return false
 	}
-	const sealedBytes = chunkBytes + tagBytes
 	shape := shard.Shape{Geometry: ref.Geometry, CellBytes: ref.CellBytes, StreamBytes: ref.StreamBytes}
 	stripeBytes := int64(ref.Geometry.K) * int64(ref.CellBytes)
 	data := region{bytes: ref.ManifestOffset}

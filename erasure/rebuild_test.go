@@ -18,7 +18,7 @@ import (
 // sealPack seals a pack of about that many bytes with shard i at node i.
 func (m *testMesh) sealPack(g place.Geometry, bytes int) (PackRef, []shard.Root) {
 	m.t.Helper()
-	ref := PackRef{Pack: place.PackID{1}, Encode: place.EncodeID{2, byte(g.K)}, Geometry: g, Generation: 1}
+	ref := PackRef{Pack: place.PackID{1, m.packID}, Encode: place.EncodeID{2, byte(g.K), m.packID}, Geometry: g, Generation: 1}
 	for _, n := range m.nodes[:g.N()] {
 		ref.Placement = append(ref.Placement, place.Slot{Node: n.node.ID, Disk: n.node.Disk, Site: n.node.Site})
 	}

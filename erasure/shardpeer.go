@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/raft/link"
@@ -31,7 +32,8 @@ import (
 //
 // each answered with status u8 (0 = ok, 1 not found, 2 corrupt, 3 failed, 4 stale generation) and, when
 // ok, the payload followed by its CRC32C u32. Flag 1 says that the reader does not look at that, so it may be zero;
-// holders ignore flags that they do not know.
+// holders ignore flags that they do not know. From edition 7 on, a request of version 2 ends with the disk 16 that
+// the catalog lists for the shard.
 const (
 	shardVersion     = 1
 	shardVersionDisk = 2
@@ -228,7 +230,11 @@ func (s *Store) serveShardWrite(ctx context.Context, st link.Stream) {
 }
 
 func (s *Store) receiveShard(ctx context.Context, st link.Stream) (root shard.Root, err error) {
-	r := bufio.NewReaderSize(&patient{stream: st, store: s, idle: appendIdle}, frameHeadBuffer)
+	idle := appendIdle
+	if flow.ClassOf(ctx) > flow.Person {
+		idle = yieldingIdle
+	}
+	r := bufio.NewReaderSize(&patient{stream: st, store: s, idle: idle}, frameHeadBuffer)
 	var head [shardWriteHead]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return root, fmt.Errorf("read shard header: %w", err)
@@ -293,6 +299,7 @@ func (s *Store) receiveShard(ctx context.Context, st link.Stream) (root shard.Ro
 type ownSource struct {
 	store *Store
 	at    shardAddress
+	disk  place.DiskID // where the shard is likely to be, or zero
 
 	mu     sync.Mutex
 	reader *heldShard
@@ -302,7 +309,7 @@ func (o *ownSource) open() (*heldShard, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.reader == nil {
-		r, err := o.store.openShard(o.at)
+		r, err := o.store.openShard(o.at, o.disk)
 		if err != nil {
 			return nil, err
 		}
@@ -329,13 +336,13 @@ func (o *ownSource) Close() error {
 	return o.reader.Close()
 }
 
-func (s *Store) openShard(at shardAddress) (*heldShard, error) {
+func (s *Store) openShard(at shardAddress, likely place.DiskID) (*heldShard, error) {
 	if s.cfg.Shards != nil {
 		if err := s.cfg.Shards.Check(at.pack, at.encode, at.index, at.generation); err != nil {
 			return nil, err
 		}
 	}
-	return s.openAny(at.pack, at.encode, at.index)
+	return s.openAny(at.pack, at.encode, at.index, likely)
 }
 
 // remoteSource reads a shard file at another node over a few streams that it keeps.
@@ -343,8 +350,9 @@ type remoteSource struct {
 	store *Store
 	node  place.NodeID
 	at    shardAddress
-	class link.Class // ClassBulk for a reader, ClassShard for repair
-	flags byte       // flagNoChecksum where tags or a shard's root cover what is read
+	disk  place.DiskID // where the shard is likely to be, or zero
+	class link.Class   // ClassBulk for a reader, ClassShard for repair
+	flags byte         // flagNoChecksum where tags or a shard's root cover what is read
 
 	mu     sync.Mutex
 	idle   []link.Stream
@@ -364,21 +372,35 @@ func (r *remoteSource) ReadShard(ctx context.Context, dst []byte, off int64) err
 // read reads once more, on a stream of its own, when the connection was lost: the holder may have been started
 // again a moment ago, and a whole site may have been.
 func (r *remoteSource) read(ctx context.Context, dst []byte, off int64) error {
-	err := r.ask(ctx, dst, off)
-	if errors.Is(err, link.ErrLost) && ctx.Err() == nil {
-		r.forget()
-		err = r.ask(ctx, dst, off)
-	}
-	return err
+	return r.streamShard(ctx, dst, off, func(int) {})
 }
 
-func (r *remoteSource) ask(ctx context.Context, dst []byte, off int64) error {
+// streamShard is ReadShard of at most shardReadMax bytes. The bytes that it reports never change again.
+func (r *remoteSource) streamShard(ctx context.Context, dst []byte, off int64, arrived func(n int)) error {
+	done := 0
+	for isFirst := true; ; isFirst = false {
+		before := done
+		err := r.ask(ctx, dst[done:], off+int64(done), func(n int) {
+			done = before + n
+			arrived(done)
+		})
+		if !isFirst || !errors.Is(err, link.ErrLost) || ctx.Err() != nil {
+			return err
+		}
+		if r.forget(); r.flags&flagNoChecksum == 0 { // the checksum has not covered them
+			done = 0
+		}
+	}
+}
+
+func (r *remoteSource) ask(ctx context.Context, dst []byte, off int64, arrived func(n int)) error {
 	st, err := r.take(ctx)
 	if err != nil {
 		return err
 	}
 	stop := context.AfterFunc(ctx, func() { link.Abort(st) })
-	err = r.exchange(st, dst, off)
+	flow.Bind(ctx, st)
+	err = r.exchange(st, dst, off, arrived)
 	if !stop() || err != nil && !errors.Is(err, shard.ErrCorrupt) && !errors.Is(err, shard.ErrNotFound) {
 		link.Abort(st)
 		return err
@@ -387,8 +409,8 @@ func (r *remoteSource) ask(ctx context.Context, dst []byte, off int64) error {
 	return err
 }
 
-func (r *remoteSource) exchange(st link.Stream, dst []byte, off int64) error {
-	request := make([]byte, 0, shardReadRequest)
+func (r *remoteSource) exchange(st link.Stream, dst []byte, off int64, arrived func(n int)) error {
+	request := make([]byte, 0, shardReadRequest+len(r.disk))
 	request = append(request, shardVersion)
 	request = append(request, r.at.pack[:]...)
 	request = append(request, r.at.encode[:]...)
@@ -396,6 +418,9 @@ func (r *remoteSource) exchange(st link.Stream, dst []byte, off int64) error {
 	request = binary.LittleEndian.AppendUint64(request, r.at.generation)
 	request = binary.LittleEndian.AppendUint64(request, uint64(off))
 	request = binary.LittleEndian.AppendUint32(request, uint32(len(dst)))
+	if !r.disk.IsZero() && r.store.cfg.PeersReport() {
+		request[0], request = shardVersionDisk, append(request, r.disk[:]...)
+	}
 	if _, err := st.Write(request); err != nil {
 		return fmt.Errorf("ask for shard: %w", err)
 	}
@@ -407,8 +432,13 @@ func (r *remoteSource) exchange(st link.Stream, dst []byte, off int64) error {
 	if status[0] != shardOK {
 		return shardError(status[0])
 	}
-	if _, err := io.ReadFull(in, dst); err != nil {
-		return fmt.Errorf("read shard: %w", err)
+	for done := 0; done < len(dst); {
+		n, err := io.ReadAtLeast(in, dst[done:], 1)
+		if err != nil {
+			return fmt.Errorf("read shard: %w", err)
+		}
+		done += n
+		arrived(done)
 	}
 	var sum [4]byte
 	if _, err := io.ReadFull(in, sum[:]); err != nil {
@@ -466,7 +496,7 @@ func (s *Store) serveShardRead(ctx context.Context, st link.Stream) {
 	serving := &shardServing{store: s, stream: st}
 	defer serving.close()
 	for ctx.Err() == nil {
-		if err := serving.next(); err != nil {
+		if err := serving.next(ctx); err != nil {
 			if !errors.Is(err, io.EOF) {
 				s.cfg.Log.Debug("shard read stream ended", "peer", st.Peer().Node, "err", err)
 			}
@@ -490,7 +520,7 @@ func (v *shardServing) close() {
 	}
 }
 
-func (v *shardServing) next() error {
+func (v *shardServing) next(ctx context.Context) error {
 	var request [shardReadRequest]byte
 	if _, err := io.ReadFull(v.stream, request[:]); err != nil {
 		return err
@@ -501,12 +531,18 @@ func (v *shardServing) next() error {
 	}
 	off := int64(binary.LittleEndian.Uint64(request[43:]))
 	length := int(binary.LittleEndian.Uint32(request[51:]))
-	if request[0] != shardVersion || length > shardReadMax || off < 0 {
+	var disk place.DiskID
+	if request[0] == shardVersionDisk {
+		if _, err := io.ReadFull(v.stream, disk[:]); err != nil {
+			return err
+		}
+	}
+	if request[0] != shardVersion && request[0] != shardVersionDisk || length > shardReadMax || off < 0 {
 		return errors.New("shard read: malformed request")
 	}
 	if v.reader == nil || v.at != at {
 		v.close()
-		r, err := v.store.openShard(at)
+		r, err := v.store.openShard(at, disk)
 		if err != nil {
 			v.store.noteDamage(at, err)
 			return v.answer(shardStatus(err))
@@ -516,7 +552,10 @@ func (v *shardServing) next() error {
 	slab := v.store.codec.slabs.get(length + 4)
 	defer v.store.codec.slabs.put(slab)
 	payload := (*slab)[:length]
-	if err := v.reader.ReadShard(context.Background(), payload, off); err != nil {
+	if err := v.reader.ReadShard(ctx, payload, off); err != nil {
+		if ctx.Err() != nil {
+			return err
+		}
 		v.store.cfg.Log.Error("shard cannot be read", "pack", at.pack, "shard", at.index, "err", err)
 		v.store.noteDamage(at, err)
 		v.close()

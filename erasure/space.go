@@ -22,18 +22,20 @@ func (d *disk) measure() room.Disk {
 	m := room.Disk{Free: free, Total: total, IsFirst: d.journal != nil}
 	if m.IsFirst {
 		stats := d.journal.Stats()
-		m.Hot, m.Unsealed = stats.HotBytes, stats.Bytes-stats.HotBytes
+		m.Hot, m.Unsealed = stats.HotBytes+d.cached.Bytes(), stats.Bytes-stats.HotBytes
 	}
 	return m
 }
 
-// vacate evicts hot copies until so many bytes are spare, and returns the space of the disk then.
+// vacate evicts cached ranges and hot copies until so many bytes are spare, and returns the space of the disk then.
 func (d *disk) vacate(bytes int64) room.Disk {
 	m := d.measure()
 	if m.Hot == 0 || m.Spare() >= bytes {
 		return m
 	}
-	if err := d.journal.EvictTo(journal.Keep{Bytes: max(0, m.Hot+m.Spare()-bytes)}); err != nil {
+	keep := max(0, m.Hot+m.Spare()-bytes)
+	d.cached.Trim(max(keep/2, keep-d.journal.Stats().HotBytes), time.Time{})
+	if err := d.journal.EvictTo(journal.Keep{Bytes: max(0, keep-d.cached.Bytes())}); err != nil {
 		d.log.Warn("hot copies not evicted for a shard", "err", err)
 	}
 	return d.measure()

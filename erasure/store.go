@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/raft/link"
@@ -82,9 +83,11 @@ type Config struct {
 	// Settled reports whether Topology has come up with the ring since this node started: until then nodes
 	// and sites may be missing from it. nil: always.
 	Settled func() bool
-	// PeersReport says whether all nodes know edition 7, and so can report the progress of a copy.
-	// nil: they cannot.
+	// PeersReport says whether all nodes know edition 7, and so can report the progress of a copy
+	// and pace their streams. nil: they cannot.
 	PeersReport func() bool
+	// Scheduler orders the store's traffic with other sites. nil: the store has one of its own.
+	Scheduler *flow.Scheduler
 	// Free returns the free and the total bytes of the disk; nil asks FS. Below the reserve the node takes
 	// no instances, while reads go on.
 	Free func() (free, total int64, err error)
@@ -125,7 +128,7 @@ type Store struct {
 	codec   Codec
 	paces   paces
 	sites   distances
-	shared  sharedPacks
+	cache   *Cache
 	stalled atomic.Int32            // own copies that were given up and have not ended
 	disks   atomic.Pointer[[]*disk] // the first one first; changed under mu
 	traffic traffic
@@ -180,6 +183,15 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Free == nil {
 		cfg.Free = func() (int64, int64, error) { return diskUsage(cfg.FS, cfg.Dir) }
 	}
+	if cfg.Scheduler == nil {
+		cfg.Scheduler = new(flow.Scheduler)
+	}
+	if cfg.PeersReport == nil {
+		cfg.PeersReport = func() bool { return false }
+	}
+	if cfg.Mesh != nil {
+		cfg.Mesh = cfg.Scheduler.Wrap(flow.MeshConfig{Mesh: cfg.Mesh, Site: cfg.Site, IsKnown: cfg.PeersReport, Now: cfg.Now})
+	}
 	j, err := journal.Open(journal.Config{
 		FS: cfg.FS, Dir: cfg.FS.PathJoin(cfg.Dir, "journal"), Ring: cfg.Ring, Disk: cfg.Disk, Vault: cfg.Vault, Destroyed: cfg.Destroyed,
 		Rand: cfg.Rand, Log: cfg.Log, Now: cfg.Now,
@@ -191,7 +203,6 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{
 		cfg: cfg, journal: j,
 		streams:  streamPool{idle: map[streamTo][]link.Stream{}},
-		shared:   sharedPacks{open: map[sharedKey]*sharedPack{}},
 		suspects: map[place.NodeID]time.Time{},
 		slow:     map[place.NodeID]lateness{},
 		making:   map[shardAddress]bool{},
@@ -199,8 +210,11 @@ func Open(cfg Config) (*Store, error) {
 		sites:    distances{to: map[place.SiteID]distance{}},
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background()) // a store is opened before Serve's context is
+	s.cache = newCache(s)
+	s.cache.Allowed() // so that it knows its size
 	first := &disk{
-		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps, journal: j, log: cfg.Log,
+		cached: s.cache.shelf,
+		id:     cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps, journal: j, log: cfg.Log,
 		free: func() (int64, int64, error) { return s.cfg.Free() },
 	}
 	s.disks.Store(&[]*disk{first})
@@ -227,6 +241,7 @@ func (s *Store) Close() error {
 	s.stop()
 	s.dropStreams(place.NodeID{})
 	s.running.Wait()
+	s.cache.shelf.Close()
 	return s.journal.Close()
 }
 

@@ -77,6 +77,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 
 func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Store, error) {
 	self := n.member.Self()
+	n.scheduler = cb.Scheduler
 	store, err := erasure.Open(erasure.Config{
 		FS: n.env.FS, Dir: n.cfg.Dir, Ring: self.Ring, Self: self.Node, Site: self.Site, Disk: self.Disk,
 		Vault: n.member.Vault(), Destroyed: destroyed, Mesh: n.member.Link(), Shards: n.member.Local(),
@@ -89,7 +90,7 @@ func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Stor
 			cb.Held([32]byte(key), note, from)
 		},
 		PeersReport: func() bool { return n.member.Catalog().Reached(catalog.EditionTime) },
-		BadShard:    cb.BadShard, Damaged: cb.Damaged, Arrived: cb.Arrived,
+		BadShard:    cb.BadShard, Damaged: cb.Damaged, Arrived: cb.Arrived, Scheduler: cb.Scheduler,
 		DiskFailed: func(place.DiskID, error) { n.disks.Wake() },
 		Now:        n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})

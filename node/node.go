@@ -6,6 +6,7 @@ import (
 	"osteon/dicomsvc/audit/replica"
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/bucket"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/node/admin"
 	"osteon/node/auth"
@@ -44,6 +45,8 @@ type Node struct {
 	archive *dicomsvc.Archive
 	copyTo  *bucket.Bucket // nil: there is no off-ring copy
 	audit   auditLog
+	// scheduler is that of the archive.
+	scheduler *flow.Scheduler
 
 	policy   *safety.Policy
 	assessor *safety.Assessor

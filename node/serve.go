@@ -9,7 +9,9 @@ import (
 
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/cluster"
+	"osteon/erasure/flow"
 	"osteon/node/config"
+	"osteon/node/internal/line"
 	"osteon/node/internal/statistics"
 	"osteon/node/member"
 	"osteon/node/statefile"
@@ -63,14 +65,19 @@ func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 	var loops sync.WaitGroup // windDown ends them and waits
 	loops.Go(func() { n.health.Run(run) })
 	loops.Go(func() { n.member.Run(run, n.keys.CatchUp) })
-	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.driller.Run, n.keys.Run, n.assessor.Run, n.people.Run, n.audit.replicas.Run} {
+	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.keys.Run, n.assessor.Run, n.people.Run, n.audit.replicas.Run} {
 		loops.Go(func() { loop(run) })
 	}
+	loops.Go(func() { n.driller.Run(flow.InBackground(run)) })
 	loops.Go(func() { n.history.Run(run) })
+	limits := &line.Keeper{Member: n.member, Scheduler: n.scheduler, Now: n.env.Now}
+	loops.Go(func() { limits.Run(run) })
 	loops.Go(func() { n.member.Jobs().Run(run, nil, statistics.Job(n.member.Catalog())) })
 	tenure := cluster.Until(run, n.member.Tenure()) // for work that a node must stop once it is left behind
 	loops.Go(func() { n.follower.Run(tenure, n.archive, n.hospital.Inbox()) })
-	loops.Go(func() { n.member.Jobs().Run(tenure, nil, append(n.backups.Jobs(), n.restorer.Jobs()...)...) })
+	loops.Go(func() {
+		n.member.Jobs().Run(flow.InBackground(tenure), nil, append(n.backups.Jobs(), n.restorer.Jobs()...)...)
+	})
 	loops.Go(func() { n.member.Jobs().Run(run, nil, n.renewal...) })
 	loops.Go(func() { n.hospital.Run(tenure) })
 	loops.Go(func() { n.transfer.Run(tenure) })

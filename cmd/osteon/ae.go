@@ -26,6 +26,7 @@ type aeCmd struct {
 	List   aeListCmd   `cmd:"" help:"List the devices that are registered with the ring or in this node's configuration."`
 	Show   aeShowCmd   `cmd:"" help:"Show all settings of a device."`
 	Remove aeRemoveCmd `cmd:"" help:"Unregister a device. The studies that it stored are kept."`
+	Bulk   aeBulkCmd   `cmd:"" help:"Mark a device as bulk, so that its reads and stores give way to all others."`
 	Test   aeTestCmd   `cmd:"" help:"Test the connection to a device with C-ECHO, or to a DICOMweb server with a search, and report which step fails."`
 	Find   aeFindCmd   `cmd:"" help:"Search another archive for studies."`
 	Fetch  aeFetchCmd  `cmd:"" help:"Copy studies from another archive into the ring: those named, or all that match, day by day. Run it again to fetch what is still missing."`

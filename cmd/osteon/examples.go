@@ -245,6 +245,9 @@ var examples = map[string][]example{
 	"ae remove": {
 		{"Remove a scanner that is out of service.", "osteon ae remove CT1"},
 	},
+	"ae bulk": {
+		{"Let a research system give way to viewers and scanners.", "osteon ae bulk RESEARCH"},
+	},
 	"ae test": {
 		{"Check that this node can reach a workstation.", "osteon ae test VIEWER1"},
 	},
@@ -435,6 +438,9 @@ var examples = map[string][]example{
 	"token list": {
 		{"List the HTTP tokens.", "osteon token list"},
 	},
+	"token bulk": {
+		{"Let the token named research give way to viewers and scanners.", "osteon token bulk research"},
+	},
 	"token revoke": {
 		{"Revoke the HTTP token named viewer.", "osteon token revoke viewer"},
 	},
@@ -520,6 +526,10 @@ var examples = map[string][]example{
 	},
 	"site resume": {
 		{"End the maintenance of site b.", "osteon site resume b"},
+	},
+	"site limit": {
+		{"Leave most of site b's line to the hospital during the day.", "osteon site limit b --rate 20Mbit --hours 7-19"},
+		{"Remove that limit.", "osteon site limit b --rate none"},
 	},
 	"site timezone": {
 		{"Set the time zone of site b.", "osteon site timezone b Europe/Berlin"},

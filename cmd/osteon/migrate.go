@@ -168,6 +168,7 @@ func printMigration(w io.Writer, s migrate.Status) {
 		{"rate limit", cmp.Or(unless(s.Rate == 0, term.Bytes(s.Rate)+"/s"), "none")},
 		{"hours", cmp.Or(strings.TrimSpace(s.Hours+" "+s.Zone), "always")},
 		{"at once", term.NumberOf(s.Parallel, "study", "studies")},
+		{"runs at site", string(s.Site)},
 		{"issuer", s.Issuer}, {"ID mappings", unless(s.Mappings == 0, fmt.Sprint(s.Mappings))},
 		{"started", s.Started.Local().Format(time.DateTime) + unless(s.StartedBy == "", " by "+s.StartedBy)},
 	})

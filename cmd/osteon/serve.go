@@ -8,8 +8,11 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
+	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/cmd/osteon/internal/openjpeg"
 	"osteon/node"
 	"osteon/node/config"
@@ -31,7 +34,16 @@ func (c serveCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	spareThread()
 	defer paceCollector()()
-	err = node.Run(ctx, cfg, config.Env{Log: log, Decoder: openjpeg.New, Notify: systemdNotifier(log)})
+	env := config.Env{Log: log, Decoder: openjpeg.New, Notify: systemdNotifier(log)}
+	if seek, err := time.ParseDuration(os.Getenv(devring.SeekVariable)); err == nil && cfg.HTTP.Trial {
+		reads, err := os.OpenFile(filepath.Join(cfg.Dir, "shard-reads"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		defer reads.Close()
+		env.FS = devring.SlowShards(seek, reads)
+	}
+	err = node.Run(ctx, cfg, env)
 	var denied *fs.PathError
 	if os.Geteuid() != 0 && errors.Is(err, fs.ErrPermission) && errors.As(err, &denied) && isBelow(denied.Path, cfg.Dir) {
 		err = fmt.Errorf("%w; start the node as the owner of its files, or run as root: chown -hR %d:%d %s",

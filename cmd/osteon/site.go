@@ -18,6 +18,7 @@ import (
 type siteCmd struct {
 	Pause    sitePauseCmd    `cmd:"" help:"Start maintenance before you power off a site. No new data is placed there, and its data is not rebuilt elsewhere."`
 	Resume   siteResumeCmd   `cmd:"" help:"End the maintenance of a site."`
+	Limit    siteLimitCmd    `cmd:"" help:"Show or set how much of a site's line sealing, repair and other background work may use."`
 	Majority siteMajorityCmd `cmd:"" help:"Show or choose which of two sites has most votes. That site keeps the quorum when the other is lost."`
 	Timezone siteTimezoneCmd `cmd:"" help:"Show or set the time zone to assume when a site's scanners send dates and times without one."`
 }

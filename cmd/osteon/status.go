@@ -66,10 +66,13 @@ func printStatus(w io.Writer, s health.Status) {
 	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 || r.Degraded && !r.Outdated {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
 	}
-	if h := s.Hot; h.Instances > 0 {
+	if h := s.Hot; h.Instances > 0 || h.CachedBytes > 0 {
 		size := ""
-		if h.Bytes > 0 {
-			size = " (" + term.Bytes(h.Bytes) + ")"
+		if h.Bytes > h.CachedBytes {
+			size = " (" + term.Bytes(h.Bytes-h.CachedBytes) + ")"
+		}
+		if h.CachedBytes > 0 {
+			size += " and " + term.Bytes(h.CachedBytes) + " of older studies"
 		}
 		fmt.Fprintf(w, "cache     %d sealed instances%s can be read here without other nodes\n", h.Instances, size)
 	}

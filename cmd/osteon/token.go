@@ -17,6 +17,7 @@ import (
 type tokenCmd struct {
 	Create tokenCreateCmd `cmd:"" help:"Create a one-time token with which a node joins or, with --http, a bearer token for an HTTP client."`
 	List   tokenListCmd   `cmd:"" help:"List the HTTP tokens. Their secrets are not stored and cannot be shown."`
+	Bulk   tokenBulkCmd   `cmd:"" help:"Mark an HTTP token as bulk, so that its reads and stores give way to all others."`
 	Revoke tokenRevokeCmd `cmd:"" help:"Revoke an HTTP token at once, on every node."`
 }
 

@@ -119,6 +119,11 @@ func (g *Guard) FollowsLinks(p catalog.Principal) bool {
 	return g.cfg.Policy.Links != nil && g.cfg.Policy.Links(p)
 }
 
+// IsBulk reports whether p is marked as bulk.
+func (g *Guard) IsBulk(p catalog.Principal) bool {
+	return g.cfg.Policy.Bulk != nil && g.cfg.Policy.Bulk(p)
+}
+
 // View returns the keys that a study must match for p to see it; with no keys, p sees every study.
 // The keys combine the view of an AE under the title that it called with the view of the token
 // that identifies p or its user. If that token was revoked, known is false and p sees nothing.

@@ -57,6 +57,8 @@ type Policy struct {
 	Quality func(p catalog.Principal) bool
 	// Links reports whether the DICOM queries of p follow patient links; nil: nobody's do.
 	Links func(p catalog.Principal) bool
+	// Bulk reports whether the reads and stores of p give way to all others; nil: nobody's do.
+	Bulk func(p catalog.Principal) bool
 	// Limits returns the studies for which Allow holds: all if limited is false, and otherwise those
 	// within any of the limits. nil: nobody is limited.
 	Limits func(p catalog.Principal, act Action) (limits []Limit, limited bool)

@@ -367,6 +367,9 @@ func (s *Server) dispatch(w http.ResponseWriter, r *request) *problem {
 		if r.instance == "" && r.resource == resRendered {
 			return s.renderedAll(w, r)
 		}
+		if r.resource == resThumbnail {
+			r.Request = r.WithContext(retrieve.Glance(r.Context()))
+		}
 		return s.rendered(w, r)
 	default:
 		if r.path == nil {

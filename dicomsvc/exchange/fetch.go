@@ -349,7 +349,7 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 		return true
 	}
 	r, err := f.move(ctx, client, dimse.QueryArgs{
-		SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.cfg.AETitle, MessageID: f.filing.MoveID,
+		SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.cfg.AETitle, MessageID: f.moveID(ctx),
 	}, count)
 	count(r)
 	return r, err

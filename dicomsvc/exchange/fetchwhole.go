@@ -180,7 +180,7 @@ func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err
 	}
 	query := dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, w.StudyInstanceUID)}
 	if by == FetchByMove {
-		query.SOPClass, query.Destination, query.MessageID = dimse.StudyRootMove, w.cfg.AETitle, w.filing.MoveID
+		query.SOPClass, query.Destination, query.MessageID = dimse.StudyRootMove, w.cfg.AETitle, w.moveID(ctx)
 	}
 	client, err := w.dial(ctx, by, w.retrievalCall(by, w.expectedClasses()))
 	if err != nil {

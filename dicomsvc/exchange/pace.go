@@ -5,7 +5,9 @@ import (
 	"io"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/flow"
 )
 
 // paced returns a reader that reports the bytes of body to pace.
@@ -52,4 +54,12 @@ func (f *fetch) paceMoved(ctx context.Context) error {
 	}
 	f.pace(bytes * int64(f.result.Received) / max(n, 1))
 	return nil
+}
+
+// moveID returns the Message ID of a C-MOVE, or 0 for any.
+func (f *fetch) moveID(ctx context.Context) uint16 {
+	if f.filing.MoveID == 0 && flow.IsBackground(ctx) {
+		return ingest.BackgroundMoveID
+	}
+	return f.filing.MoveID
 }

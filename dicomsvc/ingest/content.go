@@ -89,7 +89,7 @@ func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *co
 // ContentDigest reads a stored version whole and returns its dicom.ContentDigest, which does not
 // depend on the encoding.
 func ContentDigest(ctx context.Context, source *retrieve.Source, l *catalog.Located) (digest [sha256.Size]byte, err error) {
-	o, err := source.Open(ctx, retrieve.NewInstance(*l))
+	o, err := source.Open(retrieve.Uncached(ctx), retrieve.NewInstance(*l))
 	if err != nil {
 		return digest, err
 	}

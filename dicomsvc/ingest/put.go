@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/internal/voucher"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
@@ -110,6 +111,9 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 	}
 	defer survived()
 	began := s.cfg.Now()
+	if (s.cfg.Guard.IsBulk(req.Principal) || req.MoveID == BackgroundMoveID) && !flow.HasClass(ctx) {
+		ctx = flow.InBackground(ctx)
+	}
 	act := ActionOf(s.cfg.Guard, req.Principal)
 	if act == access.Annotate {
 		req.annotation, req.Body = true, &annotationBody{source: req.Body}
@@ -381,3 +385,7 @@ func (s *Service) count(result PutResult) {
 var degraded = [...]erasure.Degraded{
 	catalog.DegradedDefault: "", catalog.DegradedLocal: erasure.AckLocal, catalog.DegradedRefuse: erasure.AckRefuse,
 }
+
+// BackgroundMoveID is the Message ID of a C-MOVE that is background work. The other archive repeats it
+// in each C-STORE, so the node that receives them lets them give way.
+const BackgroundMoveID = 0x3FFF

@@ -1,25 +1,36 @@
 package load
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"osteon/erasure/flow"
+)
 
 // A Meter counts the traffic of one node. The zero value is ready, and it is safe for concurrent use.
 type Meter struct {
-	arrived atomic.Int64
-	reading atomic.Int64 // objects that are open
-	stats   Stats
+	scheduler atomic.Pointer[flow.Scheduler] // a pointer keeps a Meter comparable, as it was released
+	stats     Stats
+}
+
+// Scheduler returns the scheduler that orders the work of this node.
+func (m *Meter) Scheduler() *flow.Scheduler {
+	if m.scheduler.Load() == nil {
+		m.scheduler.CompareAndSwap(nil, new(flow.Scheduler))
+	}
+	return m.scheduler.Load()
 }
 
 // Arrive counts n bytes that a sender, or another node, sent for this node's journal.
-func (m *Meter) Arrive(n int) { m.arrived.Add(int64(n)) }
+func (m *Meter) Arrive(n int) { m.Scheduler().Arrive(n) }
 
 // Arrived returns the total of the bytes that Arrive counted.
-func (m *Meter) Arrived() int64 { return m.arrived.Load() }
+func (m *Meter) Arrived() int64 { return m.Scheduler().Arrived() }
 
 // BeginRead counts an object as open until the matching EndRead.
-func (m *Meter) BeginRead() { m.reading.Add(1) }
+func (m *Meter) BeginRead() { m.Scheduler().BeginRead() }
 
 // EndRead counts an object as closed.
-func (m *Meter) EndRead() { m.reading.Add(-1) }
+func (m *Meter) EndRead() { m.Scheduler().EndRead() }
 
 // Stats returns the live counters.
 func (m *Meter) Stats() *Stats { return &m.stats }

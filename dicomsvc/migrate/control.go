@@ -81,6 +81,7 @@ func (s *Service) Start(ctx context.Context, by catalog.Principal, r Request) (_
 			return Status{}, err
 		}
 	}
+	job.Site = s.locate(ctx, job)
 	if err := s.put(ctx, job); err != nil {
 		return Status{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/remote"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 )
 
@@ -191,7 +192,7 @@ func (f *flight) write(ctx context.Context, study ledger.Study, patience time.Du
 
 // fetch copies the missing instances. The error is nil only if the study is whole.
 func (f *flight) fetch(ctx context.Context, source peer.Archive, job ledger.Job) (exchange.Fetched, error) {
-	fetching, cancel := context.WithCancel(ctx)
+	fetching, cancel := context.WithCancel(flow.With(ctx, f.rank))
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
@@ -202,7 +203,7 @@ func (f *flight) fetch(ctx context.Context, source peer.Archive, job ledger.Job)
 	fetched, err := source.Fetch(fetching, peer.FetchRequest{Study: f.uid, Issuer: job.Issuer, Pace: func(bytes int64) {
 		f.bytes.Add(bytes)
 		if f.runner != nil {
-			f.runner.pacer.take(fetching, bytes, f.urgent.Load)
+			f.pace(fetching, bytes)
 		}
 	}}, nil)
 	switch n := len(fetched.Failed); {
@@ -216,6 +217,28 @@ func (f *flight) fetch(ctx context.Context, source peer.Archive, job ledger.Job)
 		err = fmt.Errorf("the source may have more instances: %s", fetched.Unproven)
 	}
 	return fetched, err
+}
+
+// rank makes the copy background work, unless a reader waits for the study.
+func (f *flight) rank() flow.Class {
+	if f.urgent.Load() {
+		return flow.Person
+	}
+	return flow.Background
+}
+
+// pace counts bytes that have arrived, and blocks until the job's rate permits them or a reader waits.
+func (f *flight) pace(ctx context.Context, bytes int64) {
+	pace := f.runner.pace
+	if pace.Count(bytes); f.urgent.Load() { // the others make up for these bytes
+		return
+	}
+	_ = pace.Wait(ctx, 0, func() flow.Rates { // the fetch ends with ctx too
+		if job, _ := f.runner.snapshot(); !f.urgent.Load() {
+			return flow.Steady(job.Rate)
+		}
+		return flow.Rates{}
+	})
 }
 
 // watch renews the claim, and notices readers at other nodes. It returns when the fetch must end.

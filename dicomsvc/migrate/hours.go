@@ -1,43 +1,24 @@
 package migrate
 
 import (
-	"fmt"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/parse"
 )
 
-const dayMinutes = 24 * 60
-
-// hours is a part of each day, which may span midnight. The zero value is the whole day.
+// hours is when a job may copy. The zero value is the whole day.
 type hours struct {
-	from, to int // minutes since midnight; to is excluded
-	zone     *time.Location
+	parse.DayPart
+	zone *time.Location
 }
 
-var hoursPattern = regexp.MustCompile(`^(\d\d?)(?:[:.]([0-5]\d))? *(?:-|–|to) *(\d\d?)(?:[:.]([0-5]\d))?$`)
-
 func parseHours(text string) (hours, error) {
-	text = strings.ToLower(parse.Trim(text))
-	if text == "" || text == "always" {
-		return hours{}, nil
+	part, err := parse.Hours(text)
+	if err != nil {
+		err = invalid("%v", err)
 	}
-	if m := hoursPattern.FindStringSubmatch(text); m != nil {
-		minutes := func(hour, minute string) int {
-			h, _ := strconv.Atoi(hour) // the pattern admits only digits, and no minute means 0
-			m, _ := strconv.Atoi(minute)
-			return 60*h + m
-		}
-		from, to := minutes(m[1], m[2]), minutes(m[3], m[4])
-		if from < dayMinutes && to <= dayMinutes && from != to {
-			return hours{from: from, to: to % dayMinutes}, nil
-		}
-	}
-	return hours{}, invalid(`hours %.30q: want two different times of day such as 19:00-06:00, or "always"`, text)
+	return hours{DayPart: part}, err
 }
 
 // hoursOf returns the hours of a job. Without a zone that this node knows, they are in the zone of
@@ -50,33 +31,22 @@ func hoursOf(job ledger.Job) hours {
 	return h
 }
 
-func (h hours) String() string {
-	if h.from == h.to {
-		return ""
-	}
-	return fmt.Sprintf("%02d:%02d-%02d:%02d", h.from/60, h.from%60, h.to/60, h.to%60)
-}
-
-// length returns the minutes of each day that are within the hours.
-func (h hours) length() int { return (h.to-h.from+dayMinutes-1)%dayMinutes + 1 }
-
-// opened returns how long before t the hours last began.
-func (h hours) opened(t time.Time) time.Duration {
+func (h hours) local(t time.Time) time.Time {
 	if h.zone != nil {
-		t = t.In(h.zone)
+		return t.In(h.zone)
 	}
-	return time.Duration((60*t.Hour()+t.Minute()-h.from+dayMinutes)%dayMinutes) * time.Minute
+	return t
 }
 
-func (h hours) include(t time.Time) bool { return h.opened(t) < time.Duration(h.length())*time.Minute }
+func (h hours) include(t time.Time) bool { return h.Includes(h.local(t)) }
 
 // stretch returns how long work takes from now if it is done only within the hours.
 func (h hours) stretch(now time.Time, work time.Duration) time.Duration {
 	if work <= 0 {
 		return 0
 	}
-	const day = dayMinutes * time.Minute
-	open, opened := time.Duration(h.length())*time.Minute, h.opened(now)
+	const day = 24 * time.Hour
+	open, opened := h.Length(), h.Opened(h.local(now))
 	work += min(opened, open) // as if it had begun when the hours last did
 	return work + (work-1)/open*(day-open) - opened
 }

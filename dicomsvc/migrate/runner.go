@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/notify"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 )
 
@@ -23,7 +24,7 @@ type runner struct {
 	source string
 	ctx    context.Context
 	stop   context.CancelFunc
-	pacer  pacer
+	pace   *flow.Pace
 	// work wakes the copier, and relist the lister.
 	work, relist chan struct{}
 
@@ -49,7 +50,7 @@ type runner struct {
 
 func newRunner(ctx context.Context, s *Service, job ledger.Job) *runner {
 	r := &runner{
-		Service: s, source: job.Source, current: job, hours: hoursOf(job), pacer: pacer{now: s.cfg.Now, rate: job.Rate},
+		Service: s, source: job.Source, current: job, hours: hoursOf(job), pace: new(flow.Scheduler).Pace(s.cfg.Now),
 		work: make(chan struct{}, 1), relist: make(chan struct{}, 1),
 	}
 	r.ctx, r.stop = context.WithCancel(ctx)
@@ -65,7 +66,6 @@ func (r *runner) follow(job ledger.Job) bool {
 	}
 	if job.Number != r.current.Number {
 		r.current, r.hours, r.failures = job, hoursOf(job), 0
-		r.pacer.setRate(job.Rate)
 		wake(r.work)
 		wake(r.relist)
 	}
@@ -97,7 +97,7 @@ func (r *runner) run() {
 		return
 	}
 	progress, err := r.ledger.Progress(r.ctx, r.source)
-	if err != nil || !r.cfg.Ring.Owns("migrate "+r.source, progress.Node) {
+	if err != nil || !r.owns(job, progress) {
 		return // Service.assign reports the error
 	}
 	r.state.Lock()
@@ -253,6 +253,9 @@ func (r *runner) report(ctx context.Context) {
 		}
 		if r.passed(advanced, handOverAfter) {
 			now.Node = r.successor()
+			if current, _ := r.snapshot(); current.Site != "" {
+				now.HandedOver = r.cfg.Now()
+			}
 		}
 		if !reflect.DeepEqual(now, written) && r.ledger.PutProgress(ctx, r.source, now) == nil {
 			if written = now; now.Node != r.cfg.Ring.Self() {

@@ -24,6 +24,7 @@ import (
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/peer"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -36,6 +37,9 @@ type Config struct {
 	Curate *curate.Service
 	// Open opens a source on behalf of the ring.
 	Open func(ctx context.Context, title string) (peer.Archive, error)
+	// AskDistance calls Distance at a node, which may be this one. If it is nil, a job runs at the site
+	// that starts it.
+	AskDistance func(ctx context.Context, at place.NodeID, title string) (time.Duration, error)
 	// Ready returns an error while this node cannot store.
 	Ready func() error
 	// Expected returns the Patient IDs on the worklist, with their linked IDs, the earliest first.
@@ -125,8 +129,7 @@ func (s *Service) index(ctx context.Context) {
 	}
 }
 
-// assign starts a runner for each job that this node owns, and stops the other runners. A job stays
-// with its node for as long as that node is up.
+// assign starts a runner for each job that this node owns, and stops the other runners.
 func (s *Service) assign(ctx context.Context, running *sync.WaitGroup) error {
 	jobs, err := s.ledger.AllJobs(ctx)
 	if err != nil {
@@ -138,7 +141,7 @@ func (s *Service) assign(ctx context.Context, running *sync.WaitGroup) error {
 		if err != nil {
 			return err
 		}
-		if s.cfg.Ring.Owns("migrate "+job.Source, progress.Node) {
+		if s.owns(job, progress) {
 			owned[job.Source] = job
 		}
 	}

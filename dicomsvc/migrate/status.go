@@ -43,6 +43,8 @@ type Status struct {
 	Mappings  int       `json:"mappings,omitempty"`
 	StartedBy string    `json:"started_by,omitempty"`
 	Started   time.Time `json:"started"`
+	// Site is the site that is nearest to the source. Its nodes run the job while one of them is up.
+	Site place.SiteID `json:"site,omitempty"`
 	// Node is the node that runs the job. It is zero before the job's first report.
 	Node place.NodeID `json:"node,omitzero"`
 
@@ -112,7 +114,7 @@ func (s *Service) status(ctx context.Context, job ledger.Job) (Status, error) {
 	p, err := s.progress(ctx, job.Source)
 	st := Status{
 		Source: job.Source, Issuer: job.Issuer, Rate: job.Rate, Hours: job.Hours, Zone: job.Zone, Parallel: job.Parallel,
-		Mappings: job.Mappings, StartedBy: job.StartedBy, Started: job.Started, Node: p.Node,
+		Mappings: job.Mappings, StartedBy: job.StartedBy, Started: job.Started, Site: job.Site, Node: p.Node,
 		Studies: p.Studies, Copied: p.Copied, Failed: p.Failed, Waiting: p.Studies - p.Copied - p.Failed,
 		Instances: p.Instances, CopiedInstances: p.CopiedInstances, Bytes: p.Bytes, Listed: p.Listed, Gaps: p.Gaps,
 	}
@@ -142,7 +144,7 @@ func (s *Service) status(ctx context.Context, job ledger.Job) (Status, error) {
 			seconds = max(seconds, float64(st.Waiting)*float64(p.DoneBytes)/p.Done/float64(job.Rate))
 		}
 		const century = 100 * 365 * 24 * 3600 // keeps the duration from overflowing
-		if st.State != Paused && st.State != Stalled && seconds*dayMinutes/float64(h.length()) < century {
+		if st.State != Paused && st.State != Stalled && seconds*24/h.Length().Hours() < century {
 			st.RemainingSeconds = int64(h.stretch(now, time.Duration(seconds*float64(time.Second))).Seconds()) + 1
 		}
 	}

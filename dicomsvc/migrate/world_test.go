@@ -50,15 +50,17 @@ type world struct {
 	nodes [3]*Service
 	stop  [3]func()
 
-	applying sync.Mutex
-	mu       sync.Mutex
-	dead     [3]bool
-	noQuorum bool
-	walled   [3]bool // these nodes cannot reach any source
-	sources  map[string]*source
-	issuers  map[string]string
-	worklist []string
-	audited  []access.Record
+	applying  sync.Mutex
+	mu        sync.Mutex
+	dead      [3]bool
+	noQuorum  bool
+	walled    [3]bool // these nodes cannot reach any source
+	sites     [3]place.SiteID
+	distances [3]time.Duration // to any source
+	sources   map[string]*source
+	issuers   map[string]string
+	worklist  []string
+	audited   []access.Record
 }
 
 // A source is a simulated archive. world.mu guards it.
@@ -130,7 +132,7 @@ func read[T any](w *world, get func() T) (value T) {
 
 func (w *world) topology() (nodes []place.Node) {
 	for i, dead := range read(w, func() [3]bool { return w.dead }) {
-		nodes = append(nodes, place.Node{ID: place.NodeID{byte(i + 1)}, Live: !dead, Data: true})
+		nodes = append(nodes, place.Node{ID: place.NodeID{byte(i + 1)}, Site: read(w, func() place.SiteID { return w.sites[i] }), Live: !dead, Data: true})
 	}
 	return nodes
 }
@@ -156,6 +158,9 @@ func (w *world) boot(i int) {
 				return s, nil
 			}
 			return nil, status.ErrNotFound
+		},
+		AskDistance: func(_ context.Context, id place.NodeID, _ string) (time.Duration, error) {
+			return read(w, func() time.Duration { return w.distances[id[0]-1] }), nil
 		},
 		Ready:    func() error { return nil },
 		Expected: func(context.Context) ([]string, error) { return read(w, func() []string { return w.worklist }), nil },

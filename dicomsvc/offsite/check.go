@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
@@ -269,7 +270,7 @@ func (p *copyPass) holdsShard(ctx context.Context, v bucket.Version, pack *catal
 	key := bucket.Version{Name: v.Name, ID: v.ID, ETag: v.ETag}
 	is, known := p.wasShards[key]
 	if !known {
-		is, err = holdsShard(ctx, p.copies.policy.To, v, pack, i, nil)
+		is, err = holdsShard(ctx, p.copies.policy.To, v, pack, i, p.copies.overLine(ctx, flow.In, nil))
 	}
 	if err == nil {
 		p.locked(func() { p.isShards[key] = is })

@@ -19,6 +19,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/bucket"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
@@ -150,7 +151,7 @@ type Copier struct {
 	policy      Policy
 	marked      string // what its marker says
 	id          uint64 // of the place, for the records of what is there
-	pace        *load.Pace
+	pace        *flow.Pace
 	search      search
 	made        int64 // what repair had brought here by the last round, which may not be in the copy
 	keysAt      time.Time
@@ -184,7 +185,7 @@ func New(cfg Config) *Copier {
 	c.policy.Rate = cmp.Or(c.policy.Rate, 16<<20)
 	c.status.To, c.done, c.eraseAt = c.policy.To.String(), make(chan struct{}), map[place.EncodeID]time.Time{}
 	c.checker.copies = c
-	c.pace = cfg.Meter.Pace(c.policy.Rate)
+	c.pace = cfg.Meter.Scheduler().Pace(cfg.Now)
 	return c
 }
 
@@ -219,6 +220,7 @@ func (c *Copier) Run(ctx context.Context) {
 		return
 	}
 	defer close(c.done)
+	ctx = flow.InBackground(ctx)
 	var checking sync.WaitGroup
 	defer checking.Wait()
 	checking.Go(func() { c.checker.loop(ctx) })
@@ -377,7 +379,9 @@ func copiedName(p *catalog.Pack, i int) string {
 // is mended, not copied.
 func (c *Copier) copyShard(ctx context.Context, p *catalog.Pack, i int) error {
 	name := copiedName(p, i)
-	pace := func(n int64) error { return c.pace.Wait(ctx, n) }
+	pace := func(n int64) error {
+		return c.pace.Wait(ctx, n, func() flow.Rates { return flow.Yielding(c.policy.Rate) })
+	}
 	if _, err := c.cfg.Verify(ctx, p, i, pace); err != nil {
 		return err
 	}
@@ -406,7 +410,7 @@ func (c *Copier) copyShard(ctx context.Context, p *catalog.Pack, i int) error {
 	}
 	var v bucket.Version
 	err = c.cfg.Store.ShardFile(ref, i, func(r io.Reader, size int64) (err error) {
-		v, err = c.policy.To.PutVersion(ctx, name, size, &pacedReader{r: r, pace: pace}, c.lockedUntil(c.cfg.Now()))
+		v, err = c.policy.To.PutVersion(ctx, name, size, &pacedReader{r: r, pace: c.overLine(ctx, flow.Out, pace)}, c.lockedUntil(c.cfg.Now()))
 		return err
 	})
 	if err != nil {
@@ -442,10 +446,8 @@ type pacedReader struct {
 }
 
 func (r *pacedReader) Read(p []byte) (int, error) {
-	if err := r.pace(int64(len(p))); err != nil {
-		return 0, err
-	}
-	return r.r.Read(p)
+	n, err := r.r.Read(p[:min(len(p), 64<<10)])
+	return n, cmp.Or(r.pace(int64(n)), err)
 }
 
 // lockedUntil is until when something must not be deleted, zero without locks.
@@ -461,4 +463,17 @@ func (c *Copier) lockFrom(now time.Time) time.Time {
 		return c.policy.LockFrom()
 	}
 	return now
+}
+
+// overLine returns pace, which may be nil, with the site's limit added if the copy is a bucket.
+func (c *Copier) overLine(ctx context.Context, d flow.Direction, pace func(int64) error) func(int64) error {
+	return func(n int64) (err error) {
+		if pace != nil {
+			err = pace(n)
+		}
+		if err != nil || c.policy.To.IsDirectory() {
+			return err
+		}
+		return c.cfg.Meter.Scheduler().Spend(ctx, d, int(n), c.cfg.Now)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"osteon/erasure/bucket"
+	"osteon/erasure/flow"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
@@ -77,7 +78,7 @@ func (c *Copier) findShard(ctx context.Context, all []bucket.Version, p *catalog
 		}
 	}
 	for at, v := range all {
-		good, err := holdsShard(ctx, to, v, p, i, pace)
+		good, err := holdsShard(ctx, to, v, p, i, c.overLine(ctx, flow.In, pace))
 		if good || err != nil && !to.IsDirectory() { // a file that cannot be read is written again
 			return at, err
 		}

@@ -111,12 +111,12 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 // instances come from their packs' manifests, one read a series. Of others that were not stored here lately
 // the chunks of the journal with the header are read, a few at a time; never the pixels behind.
 func (s *Service) Headers(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Described, error] {
-	return s.finder.source.Headers(ctx, s.Instances(ctx, p, sel), dicom.Limits{})
+	return s.finder.source.Headers(s.finder.source.For(retrieve.Glance(ctx), p, s.finder.guard.IsBulk(p)), s.Instances(ctx, p, sel), dicom.Limits{})
 }
 
 // LeanHeaders is Headers with all but the shortest per-frame functional groups left in the object;
 // see dicom.Dataset.Items. Its memory does not grow with the number of frames, and neither does
 // its time once the header is cached.
 func (s *Service) LeanHeaders(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Described, error] {
-	return s.finder.source.Headers(ctx, s.Instances(ctx, p, sel), dicom.LeanLimits)
+	return s.finder.source.Headers(s.finder.source.For(retrieve.Glance(ctx), p, s.finder.guard.IsBulk(p)), s.Instances(ctx, p, sel), dicom.LeanLimits)
 }

@@ -3,6 +3,8 @@ package repair
 import "time"
 
 const (
+	// repairWaitMax bounds one pause for the sake of the rate.
+	repairWaitMax = 10 * time.Second
 	// mendRetry is the pause between two rounds over damage that could not be mended.
 	mendRetry = 30 * time.Second
 	// scrubLook and scrubLookMax are the shortest and the longest time until the scrubber looks whether something is due.
@@ -68,8 +70,6 @@ const (
 	retryMax = 5 * time.Minute
 	// quorumTimeout bounds the check that the ring can decide, before shards are rebuilt.
 	quorumTimeout = 10 * time.Second
-	// repairWaitMax bounds one pause for the sake of the rate.
-	repairWaitMax = 10 * time.Second
 	// relocateTriesMax is how often the move of a shard is proposed while others of its pack move too.
 	relocateTriesMax = 8
 	// strayRest is how long a shard stays whose move the ring may still decide.

@@ -274,7 +274,7 @@ func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boos
 	}
 	spec := erasure.RebuildSpec{
 		Pack: retrieve.ShardsOf(p), Index: m.Index, Root: p.Roots[m.Index], Disk: m.To.Disk, Generation: mine.generation, Leave: leave,
-		Pace: func(ctx context.Context, n int) error { return r.pace.wait(ctx, n, boost) },
+		Pace: func(ctx context.Context, n int) error { return r.wait(ctx, int64(n), boost) },
 	}
 	if err = r.cfg.Store.Rebuild(ctx, spec); needsCopy(err) && r.hasCopy(ctx) {
 		err = r.fromCopy(ctx, spec, err)

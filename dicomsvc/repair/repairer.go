@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
@@ -121,7 +122,7 @@ type Config struct {
 type Repairer struct {
 	cfg     Config
 	self    place.NodeID
-	pace    repairPace
+	pace    *flow.Pace
 	nodes   map[place.NodeID]place.Node // as they were seen last
 	looked  time.Time                   // when that was
 	steady  time.Time                   // since when they are so
@@ -157,7 +158,7 @@ func New(cfg Config) *Repairer {
 	cfg.Policy.Grace = cmp.Or(cfg.Policy.Grace, 10*time.Minute)
 	cfg.Policy.Rate = cmp.Or(cfg.Policy.Rate, 16<<20)
 	r := &Repairer{cfg: cfg, self: cfg.Ring.Self()}
-	r.pace.now, r.pace.rate = cfg.Now, cfg.Policy.Rate
+	r.pace = new(flow.Scheduler).Pace(cfg.Now) // a steady rate does not ask what the node is doing
 	r.away, r.left, r.strays = map[place.NodeID]time.Time{}, map[shardName]uint64{}, map[shardName]stray{}
 	r.retries.of = map[shardName]shardRetry{}
 	return r
@@ -196,6 +197,7 @@ func (r *Repairer) IsEndangered(study string) bool {
 // Run surveys the packs and rebuilds the shards that belong on this node, until ctx ends.
 func (r *Repairer) Run(ctx context.Context) {
 	const name = "repair shards"
+	ctx = flow.InBackground(ctx)
 	tick := time.NewTicker(repairTick)
 	defer tick.Stop()
 	var due time.Time
@@ -310,24 +312,12 @@ func (r *Repairer) look() (changed bool) {
 	return changed
 }
 
-// repairPace keeps the making of shards to a rate.
-type repairPace struct {
-	now  func() time.Time
-	rate int64 // bytes/s
-
-	mu   sync.Mutex
-	free time.Time // when the next byte may be fetched
-}
-
 // wait returns when n more bytes may be fetched at boost times the rate; 0 times is no bound.
-func (p *repairPace) wait(ctx context.Context, n int, boost int64) error {
-	if boost == 0 || p.rate < 0 {
+func (r *Repairer) wait(ctx context.Context, n, boost int64) error {
+	if boost == 0 {
 		return ctx.Err()
 	}
-	p.mu.Lock()
-	now := p.now()
-	wait := min(max(0, p.free.Sub(now)), repairWaitMax) // a clock may stand still or be set back
-	p.free = now.Add(wait + time.Duration(float64(n)/float64(p.rate*boost)*float64(time.Second)))
-	p.mu.Unlock()
-	return load.Pause(ctx, wait)
+	rate := max(0, r.cfg.Policy.Rate) * boost
+	n = int64(min(float64(n), float64(rate)*repairWaitMax.Seconds()))
+	return r.pace.Wait(ctx, n, func() flow.Rates { return flow.Steady(rate) })
 }

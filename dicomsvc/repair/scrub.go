@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
@@ -86,7 +87,7 @@ type Scrubber struct {
 	repairer *Repairer
 
 	wake      chan struct{} // cap 1
-	pace      *load.Pace
+	pace      *flow.Pace
 	savedAt   time.Time
 	openSaved bool           // whether damaged shards wait, as it was saved
 	compareAt time.Time      // catalog and disk
@@ -96,7 +97,6 @@ type Scrubber struct {
 	stranded  int            // packs; see Shortfall
 	queued    atomic.Int64   // packs whose missing shards have not had their turn
 
-	pacing     chan struct{} // holds a token while a reader uses pace
 	rebuilding chan struct{} // holds a token for each shard that is being rebuilt
 	mending    atomic.Bool   // a reader is in mendDue
 
@@ -134,9 +134,9 @@ type damage struct {
 func NewScrubber(cfg ScrubberConfig) *Scrubber {
 	cfg.Policy.setDefaults()
 	p := &Scrubber{
-		cfg: cfg, self: cfg.Ring.Self(), wake: make(chan struct{}, 1), pace: cfg.Meter.Pace(cfg.Policy.Rate),
+		cfg: cfg, self: cfg.Ring.Self(), wake: make(chan struct{}, 1), pace: cfg.Meter.Scheduler().Pace(cfg.Now),
 		damaged: map[shardOf]*damage{}, busy: map[shardOf]bool{},
-		pacing: make(chan struct{}, 1), rebuilding: make(chan struct{}, repairsAtOnce),
+		rebuilding: make(chan struct{}, repairsAtOnce),
 	}
 	p.load()
 	return p
@@ -152,6 +152,7 @@ const scrubbing = "scrub shards"
 
 // Run scrubs until ctx ends.
 func (p *Scrubber) Run(ctx context.Context) {
+	ctx = flow.InBackground(ctx)
 	p.compareAt = p.cfg.Now().Add(compareFirst)
 	var weighing sync.WaitGroup
 	defer weighing.Wait()

@@ -92,7 +92,7 @@ func (p *Scrubber) making(ctx context.Context, pack *catalog.Pack, missing int) 
 	boost := boostOf(&plan)
 	return func(n int64) error {
 		p.mendDue(ctx)
-		return p.repairer.pace.wait(ctx, int(n), boost)
+		return p.repairer.wait(ctx, n, boost)
 	}
 }
 

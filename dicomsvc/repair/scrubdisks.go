@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/load"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/raft/catalog"
@@ -33,7 +34,7 @@ func (p *Scrubber) Deadline() ScrubDeadline {
 		bytes += held
 	}
 	d := ScrubDeadline{Rate: p.cfg.Policy.Rate, Needed: rateFor(bytes, every)}
-	d.NeededBusy = load.RateWhileBusy(d.Needed)
+	d.NeededBusy = d.Needed * flow.BusyShare
 	if lag := p.lag(now); lag > every/scrubLateShare && !p.readingSince.IsZero() && now.Sub(p.readingSince) > scrubLateAfter {
 		d.Behind = lag
 	}
@@ -126,14 +127,13 @@ func (p *Scrubber) readPacks(ctx context.Context, packs []*catalog.Pack, round u
 }
 
 func (p *Scrubber) readDisk(ctx context.Context, disk place.DiskID, shards []shardOf, round uint64) error {
-	own := &repairPace{now: p.cfg.Now}
+	own := p.cfg.Meter.Scheduler().Pace(p.cfg.Now)
 	pace := func(n int64) error {
 		p.mendDue(ctx) // damage that a client has met does not wait for the round
-		own.rate = p.diskRate(disk)
-		if err := own.wait(ctx, int(n), 1); err != nil {
+		if err := own.Wait(ctx, n, func() flow.Rates { return flow.Steady(max(0, p.diskRate(disk))) }); err != nil {
 			return err
 		}
-		return holding(ctx, p.pacing, func() error { return p.pace.Wait(ctx, n) })
+		return p.pace.Wait(ctx, n, func() flow.Rates { return flow.Yielding(p.cfg.Policy.Rate) })
 	}
 	for _, key := range shards {
 		pack, err := p.wanted(ctx, key) // the shard may have moved since it was listed

@@ -6,8 +6,6 @@ import (
 	"iter"
 	"sync"
 	"sync/atomic"
-
-	"osteon/erasure"
 )
 
 // wholes has the memory of fetched objects, a *bytes.Buffer each.
@@ -36,27 +34,13 @@ func (o *Object) Fetch() error {
 // aheads counts the loops over Ahead, which share the memory of the process.
 var aheads atomic.Int32
 
-// scanKey is the context key of the *erasure.Scan that the reads of one loop over Ahead share.
-type scanKey struct{}
-
 // Ahead yields what ready returns for each of items, in their order. While one is used the next are made ready, each in a goroutine of its own.
 // What is not yielded any more goes to drop. All that Ahead began has ended when the loop over it has. ctx ends the loop early.
 func Ahead[I, O any](ctx context.Context, items iter.Seq[I], ready func(context.Context, I) O, drop func(O)) iter.Seq[O] {
 	return func(yield func(O) bool) {
-		scan := new(erasure.Scan)
-		defer scan.Close()
-		ctx := context.WithValue(ctx, scanKey{}, scan)
 		depth := min(max(aheadShared/aheads.Add(1), aheadMin), aheadMax)
 		defer aheads.Add(-1)
-		announced := func(next func(I) bool) {
-			items(func(item I) bool {
-				if in, ok := any(item).(*Instance); ok && in != nil {
-					scan.Expect(in.located.Pack, in.located.Entry.Offset, in.located.Entry.Size)
-				}
-				return next(item)
-			})
-		}
-		AheadBy(ctx, int(depth), announced, ready, drop)(yield)
+		AheadBy(ctx, int(depth), items, ready, drop)(yield)
 	}
 }
 

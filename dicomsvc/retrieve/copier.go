@@ -51,7 +51,7 @@ var containers sync.Pool
 // for a disk or another node. Prepare may run concurrently with itself and with Copy.
 func (c *Copier) Prepare(o *Object) *Prepared {
 	p, stored := &Prepared{object: o}, o.Container()
-	if down := o.packedIn.Outage(); down.cutsOffManifest(o.ctx, o.instance.located.Pack) && down.hasCopy(o.ctx) {
+	if down := o.packedIn.Outage(); down.cutsOffPack(o.ctx, o.instance.located.Pack) && down.hasCopy(o.ctx) {
 		p.err = ErrOutOfReach // a reseal must not download the archive during an outage
 		return p
 	}

@@ -332,7 +332,11 @@ func (src *Source) readSeries(ctx context.Context, key seriesKey) (*seriesDescri
 	if down := src.Outage(); down.cutsOffManifest(ctx, key.pack) && !down.hasCopy(ctx) {
 		return nil, ErrOutOfReach
 	}
-	pack, err := src.openPack(ctx, key.pack, nil)
+	p, err := src.lookUpPack(ctx, key.pack)
+	if err != nil {
+		return nil, err
+	}
+	pack, err := src.openShared(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -21,14 +21,15 @@ import (
 // Object is one stored data set, in the transfer syntax in which it was received. It is used by one
 // goroutine at a time; Close it.
 type Object struct {
-	ctx      context.Context
-	instance *Instance
-	from     erasure.Object
-	leaves   *corrected    // as what it leaves; nil: as it is stored
-	whole    *bytes.Buffer // all that leaves, read ahead by Fetch; nil: it is read when it is written
-	reading  *load.Meter
-	began    time.Time // when a caller opened the object; set with reading
-	opener   *Service  // set with reading
+	ctx       context.Context
+	instance  *Instance
+	from      erasure.Object
+	leaves    *corrected    // as what it leaves; nil: as it is stored
+	whole     *bytes.Buffer // all that leaves, read ahead by Fetch; nil: it is read when it is written
+	reading   *load.Meter
+	began     time.Time // when a caller opened the object; set with reading
+	opener    *Service  // set with reading
+	isAwaited bool      // the Meter counts it as open
 	// trustChunks lets a whole read of a container rely on its checksums instead of the SHA-256.
 	trustChunks bool
 	packedIn    *Source // set if the object is read from its pack
@@ -55,7 +56,9 @@ func (o *Object) Size() int64 {
 // Close frees the object.
 func (o *Object) Close() error {
 	if o.reading != nil {
-		o.reading.EndRead()
+		if o.isAwaited {
+			o.reading.EndRead()
+		}
 		o.reading.Stats().Reads.Observe(o.opener.cfg.Now().Sub(o.began))
 		o.reading = nil
 	}

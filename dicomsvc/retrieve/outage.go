@@ -193,16 +193,21 @@ func (o *Outage) cutsOff(ctx context.Context, l catalog.Located) bool {
 		if len(l.Holders) == 0 || slices.ContainsFunc(l.Holders, o.isUp) {
 			return false
 		}
-	} else if !o.lookUp(ctx, l.Pack) || ShardsOf(o.pack).Supplies(o.isUp, l.Entry.Offset, l.Entry.Size) {
+	} else if !o.lookUp(ctx, l.Pack) || ShardsOf(o.pack).Supplies(o.isUp, l.Entry.Offset, l.Entry.Size) || o.source.isCached(o.pack, l) {
 		return false
 	}
 	_, here := o.source.cfg.Store.Journal().Stat(journal.Key(l.Instance.Version))
 	return !here
 }
 
-// cutsOffManifest reports whether too few shards of a pack are up to be sure of its manifest.
-func (o *Outage) cutsOffManifest(ctx context.Context, id place.PackID) bool {
+// cutsOffPack reports whether too few shards of a pack are up to read all of it.
+func (o *Outage) cutsOffPack(ctx context.Context, id place.PackID) bool {
 	return o != nil && o.lookUp(ctx, id) && !ShardsOf(o.pack).Decodable(o.isUp)
+}
+
+// cutsOffManifest is cutsOffPack, unless the cache has the pack's manifest.
+func (o *Outage) cutsOffManifest(ctx context.Context, id place.PackID) bool {
+	return o.cutsOffPack(ctx, id) && !o.source.cfg.Store.Cache().Has(ShardsOf(o.pack), o.pack.ManifestOffset, o.pack.ManifestSize)
 }
 
 // lookUp sets o.pack. If it cannot, the pack counts as readable, and a read reports the error.

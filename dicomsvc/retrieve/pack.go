@@ -66,10 +66,28 @@ func (src *Source) Present(ctx context.Context, p *catalog.Pack) place.Placement
 	return present
 }
 
-func (src *Source) findPack(ctx context.Context, id place.PackID) (erasure.PackRef, error) {
+// openShared opens a pack for reads through the cache.
+func (src *Source) openShared(ctx context.Context, p *catalog.Pack) (*erasure.SealedPack, error) {
+	ref, err := src.PackRef(p)
+	if err != nil {
+		return nil, err
+	}
+	pack, err := src.cfg.Store.OpenShared(ctx, ref)
+	return pack, status.FromRead(err)
+}
+
+func (src *Source) lookUpPack(ctx context.Context, id place.PackID) (*catalog.Pack, error) {
 	p, err := src.cfg.Catalog.Pack(ctx, id)
 	if err != nil {
-		return erasure.PackRef{}, fmt.Errorf("look up pack %s: %w", id, err)
+		return nil, fmt.Errorf("look up pack %s: %w", id, err)
+	}
+	return p, nil
+}
+
+func (src *Source) findPack(ctx context.Context, id place.PackID) (erasure.PackRef, error) {
+	p, err := src.lookUpPack(ctx, id)
+	if err != nil {
+		return erasure.PackRef{}, err
 	}
 	return src.PackRef(p)
 }

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/raft/catalog"
 )
 
@@ -22,7 +23,8 @@ type Config struct {
 	Guard  *access.Guard
 	Meter  *load.Meter
 	Now    func() time.Time
-	// OnColdRead is called when p opens an instance of a study from its pack. It must not block.
+	// OnColdRead is called when p opens an instance of a study from its pack, and the cache keeps
+	// that. It must not block.
 	OnColdRead func(p catalog.Principal, study string)
 }
 
@@ -42,7 +44,8 @@ func New(cfg Config) *Service {
 // shards. Errors: ErrDenied, ErrUnavailable when too little of it can be reached, ErrNotFound when it is
 // gone since it was found. ctx bounds every read of the object.
 func (s *Service) Open(ctx context.Context, p catalog.Principal, in *Instance) (*Object, error) {
-	if err := s.permitRead(ctx, p); err != nil {
+	ctx, err := s.beginRead(ctx, p)
+	if err != nil {
 		return nil, err
 	}
 	began := s.cfg.Now()
@@ -51,8 +54,10 @@ func (s *Service) Open(ctx context.Context, p catalog.Principal, in *Instance) (
 		return nil, err
 	}
 	o.reading, o.began, o.opener = s.cfg.Meter, began, s
-	s.cfg.Meter.BeginRead()
-	if from, ok := o.from.(*anyCopy); ok && from.cold {
+	if o.isAwaited = !flow.IsBackground(ctx); o.isAwaited {
+		s.cfg.Meter.BeginRead()
+	}
+	if from, ok := o.from.(*anyCopy); ok && from.cold && erasure.IntentOf(ctx) == (erasure.Intent{Ahead: true, Keep: true}) {
 		s.cfg.OnColdRead(p, in.shownIn)
 	}
 	if in.correction == nil {
@@ -67,7 +72,8 @@ func (s *Service) Open(ctx context.Context, p catalog.Principal, in *Instance) (
 // Header returns the data set of an instance with long values and pixel data as dicom.Bulk references
 // into Object.Section.
 func (s *Service) Header(ctx context.Context, p catalog.Principal, in *Instance) (*dicom.Dataset, error) {
-	if err := s.permitRead(ctx, p); err != nil {
+	ctx, err := s.beginRead(Glance(ctx), p)
+	if err != nil {
 		return nil, err
 	}
 	return s.source.Header(ctx, in, dicom.Limits{})
@@ -75,7 +81,8 @@ func (s *Service) Header(ctx context.Context, p catalog.Principal, in *Instance)
 
 // Frames returns where the frames of an instance are, for Object.Section; nil for one without pixels.
 func (s *Service) Frames(ctx context.Context, p catalog.Principal, in *Instance) (*dicom.FrameTable, error) {
-	if err := s.permitRead(ctx, p); err != nil {
+	ctx, err := s.beginRead(ctx, p)
+	if err != nil {
 		return nil, err
 	}
 	if in.Frames <= 1 && in.PixelOffset <= erasure.HeaderBytesMax {
@@ -99,6 +106,7 @@ func (s *Service) OpenFrames(ctx context.Context, p catalog.Principal, codecs pi
 	if table == nil || frames[len(frames)-1] >= table.Len() {
 		return nil, "", nil, fmt.Errorf("%w: another version of the instance is served now, without these frames", status.ErrConflict)
 	}
+	ctx = s.source.For(ctx, p, s.cfg.Guard.IsBulk(p))
 	header, err := s.source.readHeader(ctx, in, nil)
 	if err == nil && in.correction != nil {
 		err = in.correction.Apply(header)
@@ -122,7 +130,7 @@ func (s *Service) OpenFrames(ctx context.Context, p catalog.Principal, codecs pi
 // syntax to: that in which it is stored unless that is deflated, or any with Little Endian. Nothing else changes but for corrections. It is made
 // of what Headers reads. The object, which bare needs to be written, is nil where that is all; else close it. Errors: those of Open, and ErrUnsupported.
 func (s *Service) OpenWithoutBulkData(ctx context.Context, p catalog.Principal, in *Instance, to string) (o *Object, bare *transform.Rewritten, err error) {
-	if err := s.permitRead(ctx, p); err != nil {
+	if ctx, err = s.beginRead(ctx, p); err != nil {
 		return nil, nil, err
 	}
 	s.source.Prefetch(ctx, []*Instance{in})
@@ -149,8 +157,11 @@ func (s *Service) OpenWithoutBulkData(ctx context.Context, p catalog.Principal, 
 	return o, bare, nil
 }
 
-// permitRead checks that p may read an instance. It records only a denial: the call that listed
-// the instance has recorded the retrieval.
-func (s *Service) permitRead(ctx context.Context, p catalog.Principal) error {
-	return s.cfg.Guard.Authorize(ctx, p, access.Retrieve)
+// beginRead checks that p may read an instance, and returns the context for that. It records only a
+// denial: the call that listed the instance has recorded the retrieval.
+func (s *Service) beginRead(ctx context.Context, p catalog.Principal) (context.Context, error) {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Retrieve); err != nil {
+		return ctx, err
+	}
+	return s.source.For(ctx, p, s.cfg.Guard.IsBulk(p)), nil
 }

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
 	"osteon/erasure/memo"
 	"osteon/erasure/place"
@@ -37,7 +38,10 @@ type SourceConfig struct {
 		Answers(context.Context) bool
 		HasPack(context.Context, *catalog.Pack) (bool, error)
 	}
-	Log *slog.Logger
+	// Scheduler ranks the callers by what they read, with the time from Now. Both may be nil.
+	Scheduler *flow.Scheduler
+	Now       func() time.Time
+	Log       *slog.Logger
 }
 
 // A Source reads stored instances and caches their headers. It checks no principal: it serves the
@@ -51,6 +55,9 @@ type Source struct {
 	// copied holds the packs that a search has found in the off-ring copy.
 	copied memo.Cache[place.EncodeID, struct{}]
 
+	// neighbours holds the other node of this site that has a pack, or the zero ID.
+	neighbours memo.Cache[neighbourKey, place.NodeID]
+
 	warmedUp chan struct{} // closed after gossipWarmUp
 }
 
@@ -58,7 +65,11 @@ type Source struct {
 func NewSource(cfg SourceConfig) *Source {
 	warmedUp := make(chan struct{})
 	time.AfterFunc(gossipWarmUp, func() { close(warmedUp) })
-	return &Source{cfg: cfg, warmedUp: warmedUp}
+	src := &Source{cfg: cfg, warmedUp: warmedUp}
+	if cfg.Store != nil {
+		cfg.Store.Cache().Serve(src.openCached)
+	}
+	return src
 }
 
 // Open opens the bytes of an instance as they were received, without corrections. It follows a
@@ -125,7 +136,14 @@ func (src *Source) openNearest(ctx context.Context, l catalog.Located) (erasure.
 	if hot, err := src.cfg.Store.OpenStoredHot(key); err == nil {
 		return &journalCopy{Object: hot, source: src, located: l}, nil
 	}
-	from, err := src.openPacked(ctx, l)
+	p, err := src.lookUpPack(ctx, l.Pack)
+	if err != nil {
+		return nil, err
+	}
+	if near := src.openAtSite(ctx, p, l); near != nil {
+		return &journalCopy{Object: near, source: src, located: l}, nil
+	}
+	pack, err := src.openShared(ctx, p)
 	if errors.Is(err, status.ErrUnavailable) {
 		if hot := src.hotNearby(ctx, l); hot != nil {
 			return hot, nil
@@ -134,7 +152,7 @@ func (src *Source) openNearest(ctx context.Context, l catalog.Located) (erasure.
 	if err != nil {
 		return nil, err
 	}
-	return from, nil
+	return &packCopy{packed: packed{pack, l.Entry}, source: src, located: l}, nil
 }
 
 // nearby returns the other data nodes that are up. Any of them may have a hot copy.
@@ -169,9 +187,6 @@ type packed struct {
 func (p packed) Size() int64 { return p.entry.Size }
 
 func (p packed) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
-	if scan, ok := ctx.Value(scanKey{}).(*erasure.Scan); ok && n == p.entry.Size {
-		return scan.CopyRange(ctx, p.SealedPack, w, p.entry.Offset+off, n)
-	}
 	return p.SealedPack.CopyRange(ctx, w, p.entry.Offset+off, n)
 }
 
@@ -194,13 +209,13 @@ func (src *Source) OpenPacked(ctx context.Context, l catalog.Located) (erasure.O
 }
 
 func (src *Source) openPacked(ctx context.Context, l catalog.Located) (*packCopy, error) {
-	ref, err := src.findPack(ctx, l.Pack)
+	p, err := src.lookUpPack(ctx, l.Pack)
 	if err != nil {
 		return nil, err
 	}
-	pack, err := src.cfg.Store.OpenShared(ctx, ref)
+	pack, err := src.openShared(ctx, p)
 	if err != nil {
-		return nil, status.FromRead(err)
+		return nil, err
 	}
 	return &packCopy{packed: packed{pack, l.Entry}, source: src, located: l}, nil
 }

@@ -65,7 +65,7 @@ func (s *Sealer) abortStale(ctx context.Context, e catalog.EncodeRecord, age tim
 		return nil
 	}
 	for _, n := range s.cfg.Ring.Nodes() {
-		if n.ID == e.Sealer && n.Live && age < 2*sealTimeout {
+		if n.ID == e.Sealer && n.Live && age < sealAgeMax {
 			return nil
 		}
 	}

@@ -200,7 +200,7 @@ func (p *compressionPass) rest(ctx context.Context, began time.Time) error {
 // an error of checkJob.
 func (p *compressionPass) awaitTurn(ctx context.Context, checkJob func() error) error {
 	for s := p.sealer; ; {
-		if err := checkJob(); err != nil || s.cfg.LostShards() == 0 && !s.pace.IsPressed() {
+		if err := checkJob(); err != nil || s.cfg.LostShards() == 0 && !s.urgency.isPressed() {
 			return err
 		}
 		if err := load.Pause(ctx, resealTick); err != nil {

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/dense"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -27,9 +28,8 @@ const (
 	// A pack whose encode has failed is tried again after denseAgain. A node remembers denseFailedMax.
 	denseAgain     = 7 * 24 * time.Hour
 	denseFailedMax = 10000
-	// denseYieldMax bounds the pauses of one encode, so that it ends before sealTimeout. An encode
-	// makes no pause once a stripe has taken denseStripeMax, because a node gives up a silent shard stream.
-	denseYieldMax  = sealTimeout / 3
+	// An encode makes no pause once a stripe has taken denseStripeMax, because a node gives up a
+	// silent shard stream.
 	denseStripeMax = 5 * time.Second
 	// copyLagMax is how far the off-ring copy may fall behind before the job waits for it.
 	// After copyWaitMax the pass fails.
@@ -236,11 +236,12 @@ func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
 }
 
 // newYield returns the function by which one encode pauses for senders.
-func (p *densePass) newYield() func(context.Context) error {
-	now, yield := p.sealer.cfg.Now, p.sealer.pace.Yield(denseYieldMax)
-	return func(ctx context.Context) error {
+func (p *densePass) newYield() func(context.Context, int64) error {
+	s := p.sealer
+	now, pace := s.cfg.Now, s.cfg.Meter.Scheduler().Pace(s.cfg.Now)
+	return func(ctx context.Context, n int64) error {
 		began := now()
-		err := yield(ctx)
+		err := pace.Wait(ctx, n, s.urgency.rates(flow.Rates{Busy: denseBusyRate}))
 		p.paused += now().Sub(began)
 		return err
 	}

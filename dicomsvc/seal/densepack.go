@@ -44,19 +44,20 @@ func surviveDense(err *error) {
 // size of the new pack so far.
 func (t *attempt) pace(ctx context.Context, written func() int64) func(n int) error {
 	s := t.sealer
-	if t.yield == nil {
-		return func(n int) error { return s.pace.Wait(ctx, int64(n)) }
-	}
 	cell, _ := erasure.Cells()
 	stripe, since := int64(0), s.cfg.Now()
 	return func(n int) error {
+		t.stalls.Reset(sealTimeout)
+		if err := s.urgency.wait(ctx, int64(n)); err != nil || t.yield == nil {
+			return err
+		}
 		if now := written() / int64(cell*t.plan.Geometry.K); now > stripe {
 			stripe, since = now, s.cfg.Now()
 		}
-		if err := s.pace.Wait(ctx, int64(n)); err != nil || s.cfg.Now().Sub(since) > denseStripeMax {
-			return err
+		if s.cfg.Now().Sub(since) > denseStripeMax {
+			return nil
 		}
-		return t.yield(ctx)
+		return t.yield(ctx, int64(n))
 	}
 }
 
@@ -101,8 +102,8 @@ func (t *attempt) checkDense(ctx context.Context, info erasure.PackInfo) error {
 	}
 	defer pack.Close()
 	for i, l := range t.versions {
-		if t.yield != nil {
-			if err := t.yield(ctx); err != nil {
+		if t.stalls.Reset(sealTimeout); t.yield != nil {
+			if err := t.yield(ctx, l.Instance.Size); err != nil {
 				return err
 			}
 		}

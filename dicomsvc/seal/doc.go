@@ -17,7 +17,7 @@
 //   - An intact container enters a pack unchanged. A node that compresses does so with plain copies.
 //   - A failed encode is never resumed. The next attempt has a new ID and a new key.
 //   - A journal record is released only when a pack protects the instance at least as well.
-//   - Sealing yields to senders, see load.SealPace.
+//   - Sealing yields to senders, see urgency.
 //
 // # Locking
 //

@@ -19,8 +19,9 @@ const (
 	proposeTimeout = 10 * time.Second
 	// stableAtOnce is how many stable studies go into one entry of the log.
 	stableAtOnce = 256
-	// sealTimeout bounds one sealing attempt; a 1 GiB pack over a 20 Mbit/s line takes 7 minutes.
-	sealTimeout = 30 * time.Minute
+	// sealTimeout bounds the time in which a seal makes no progress. sealAgeMax is when the leader ends
+	// the encode of a live node; four packs of 1 GiB take a day at the lowest limit of a site.
+	sealTimeout, sealAgeMax = 30 * time.Minute, 48 * time.Hour
 	// sealTriesMax bounds the attempts at one pack, each without the version or the node that failed the
 	// one before.
 	sealTriesMax = 4
@@ -82,6 +83,9 @@ const (
 	warmRest       = 30 * time.Second
 	warmPart       = 20
 	warmStudiesMax = 10000
+	// siftEvery is the least time between two comparisons of the read cache with the catalog, and
+	// siftRest how many times as long they are apart while nothing is deleted.
+	siftEvery, siftRest = 5 * time.Second, 12
 	// warmRate is how many bytes a second are brought here at most.
 	warmRate = 64 << 20
 	// releaseTick is how often journal records are compared with the applied catalog.

@@ -31,7 +31,7 @@ func (s *Sealer) releaseLoop(ctx context.Context) {
 		upkeep.Do(ctx)
 		applied := s.cfg.Catalog.Applied()
 		if now := s.cfg.Now(); applied == seen && !again && len(s.weak.some(applied)) == 0 {
-			fits := s.cfg.Store.Journal().Stats().HotBytes <= s.cfg.Store.HotAllowed()
+			fits := s.cfg.Store.Journal().Stats().HotBytes+s.cfg.Store.Cache().Bytes() <= s.cfg.Store.HotAllowed()
 			if evictAt.After(now) && fits && !errors.Is(s.cfg.Store.Ready(), journal.ErrFull) {
 				continue
 			}

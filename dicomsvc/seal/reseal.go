@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/erasure/room"
 	"osteon/raft/catalog"
@@ -90,7 +91,7 @@ func (r *resealer) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if now.Sub(r.since) < s.cfg.Policy.Anew || now.Before(r.next) || s.pace.IsPressed() {
+	if now.Sub(r.since) < s.cfg.Policy.Anew || now.Before(r.next) || s.urgency.isPressed() {
 		return nil
 	}
 	if len(r.queue) == 0 {
@@ -231,7 +232,8 @@ func (r *resealer) study(ctx context.Context, study string, floor place.Survive)
 // Reseal replaces packs of a study on this node until no new pack would be safer or smaller. It
 // returns how many packs it replaced. Its errors are those of SealNow.
 func (s *Sealer) Reseal(ctx context.Context, study string) (replaced int, err error) {
-	defer s.pace.Hurry()()
+	defer s.urgency.hurry()()
+	ctx = flow.InBackground(ctx)
 	for {
 		done, err := s.reseal(ctx, study, "")
 		if done == nil || err != nil {

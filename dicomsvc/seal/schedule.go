@@ -88,11 +88,12 @@ func (q *schedule) look(ctx context.Context) time.Duration {
 	s.cfg.Ring.Jobs().Report(ctx, name, s.failure(q.retries, q.isMine))
 	var versions int64
 	q.backlog, versions = q.dueCost()
-	s.pace.SetBehind(q.backlog > sealBehindMax || versions > sealBehindVersions)
+	s.urgency.behind.Store(q.backlog > sealBehindMax || versions > sealBehindVersions)
 	passed := min(max(now.Sub(q.looked), sealTickMin), sealTick)
 	q.looked = now
 	busy := float64(q.watch.fresh()) > sealBusyBytes*passed.Seconds()
-	s.pace.SetBusy(busy)
+	s.urgency.busy.Store(busy)
+	s.urgency.isTight.Store(q.backlog > 0 && s.cfg.Store.HotAllowed() == 0)
 	return q.watch.pause(now, s.cfg.Policy.Quiet, busy && q.backlog > 0)
 }
 

@@ -38,7 +38,7 @@ func (s *Sealer) SealNow(ctx context.Context, study string) error {
 	if err := s.cfg.Backlog.AwaitStudy(ctx, study); err != nil {
 		return err
 	}
-	defer s.pace.Hurry()()
+	defer s.urgency.hurry()()
 	for {
 		row, err := s.cfg.Catalog.Study(ctx, study)
 		if err != nil || row.Unsealed == 0 {
@@ -98,7 +98,10 @@ type sealing struct {
 
 	// Only the dense job sets these. yield pauses for senders, and checkWanted can keep a finished
 	// encode from replacing the old pack.
-	yield, checkWanted func(context.Context) error
+	yield       func(ctx context.Context, n int64) error
+	checkWanted func(context.Context) error
+
+	stalls *time.Timer // ends the attempts; each step of an encode sets it anew
 }
 
 // attempt is one encode.
@@ -160,8 +163,10 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		return 0, err
 	}
 	defer s.seats.Release(seats)
-	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(erasure.WithIntent(ctx, erasure.Intent{Ahead: true}))
+	defer cancel(nil)
+	job.stalls = time.AfterFunc(sealTimeout, func() { cancel(context.DeadlineExceeded) })
+	defer job.stalls.Stop()
 	job.sealer, job.skip, job.avoid = s, map[catalog.VersionID]bool{}, map[place.NodeID]bool{}
 	job.shun, job.redial = map[place.DiskID]bool{}, map[place.NodeID]bool{}
 	for tries := 1; ; tries++ {
@@ -188,6 +193,8 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 			tries-- // this happens only once
 			job.anew.dense = false
 			s.cfg.Log.Warn("pack could not stay dense; sealing it in the usual form", "err", err)
+		case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
+			return 0, fmt.Errorf("the seal made no progress in time: %w", context.Cause(ctx))
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
@@ -227,7 +234,7 @@ func (t *attempt) seal(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.pace.Wait(ctx, sealPackCost); err != nil {
+	if err := s.urgency.wait(ctx, sealPackCost); err != nil {
 		return err
 	}
 	began := s.cfg.Now()

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
@@ -92,7 +93,7 @@ type Sealer struct {
 	cfg      Config
 	self     place.NodeID
 	seats    *semaphore.Weighted // of sealSeats, for the studies that are being encoded
-	pace     *load.SealPace
+	urgency  urgency
 	gatherer *gatherer
 	encoding encoding
 	pin      pinned
@@ -111,7 +112,7 @@ func New(ctx context.Context, cfg Config) (*Sealer, error) {
 	cfg.Policy = cfg.Policy.WithDefaults()
 	s := &Sealer{
 		cfg: cfg, self: cfg.Ring.Self(), released: last,
-		seats: semaphore.NewWeighted(sealSeats), pace: cfg.Meter.SealPace(cfg.Now),
+		seats: semaphore.NewWeighted(sealSeats), urgency: urgency{pace: cfg.Meter.Scheduler().Pace(cfg.Now)},
 	}
 	s.gatherer = newGatherer(s.do)
 	return s, nil
@@ -120,7 +121,9 @@ func New(ctx context.Context, cfg Config) (*Sealer, error) {
 // Run seals, reseals, releases journal records and reports stable studies until ctx ends.
 func (s *Sealer) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context){s.sealLoop, s.resealLoop, s.compressLoop, s.denseLoop, s.releaseLoop, s.stableLoop} {
+	ctx = flow.InBackground(ctx)
+	loops.Go(func() { s.sealLoop(flow.With(ctx, s.urgency.rank)) })
+	for _, loop := range []func(context.Context){s.resealLoop, s.compressLoop, s.denseLoop, s.releaseLoop, s.stableLoop} {
 		loops.Go(func() { loop(ctx) })
 	}
 	loops.Wait()

@@ -1,7 +1,6 @@
 package seal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,14 +14,19 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/flow"
 	"osteon/erasure/journal"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
-// HotStatus describes the hot copies: sealed instances that are also in this node's journal.
+// HotStatus describes what a node can read by itself: the hot copies, which are sealed instances
+// that are still in its journal, and the read cache.
 type HotStatus struct {
-	Instances int   `json:"instances"`
-	Bytes     int64 `json:"bytes"`
+	Instances int `json:"instances"`
+	// Bytes is the size of both. CachedBytes is the part of the read cache.
+	Bytes       int64 `json:"bytes"`
+	CachedBytes int64 `json:"cached_bytes,omitempty"`
 	// Allowed is how many bytes may be there now: less than the configuration says where the disk is filling.
 	Allowed int64 `json:"allowed_bytes"`
 	// Waiting studies are to be brought here; Brought counts the instances that were since the node started.
@@ -43,13 +47,15 @@ type WarmerConfig struct {
 	Log     *slog.Logger
 }
 
-// A Warmer copies sealed studies into this node's journal as hot copies: studies that an admin
-// asked for, and studies that clients read here. Its queue does not survive a restart. It is safe
-// for concurrent use.
+// A Warmer brings whole studies into this node's read cache: those that an admin asked for, and
+// those that clients read here. It also clears the cache of packs that the ring has given up.
+// Its queue does not survive a restart. It is safe for concurrent use.
 type Warmer struct {
 	cfg  WarmerConfig
-	pace *load.Pace
+	pace *flow.Pace
 	wake chan struct{}
+	// filled holds the study of each pack that was seen to be whole in the cache, by place.PackID.
+	filled sync.Map
 
 	mu      sync.Mutex
 	asked   []string             // studies, in order
@@ -60,12 +66,12 @@ type Warmer struct {
 
 // NewWarmer returns a Warmer.
 func NewWarmer(cfg WarmerConfig) *Warmer {
-	return &Warmer{cfg: cfg, pace: cfg.Meter.Pace(warmRate), wake: make(chan struct{}, 1), reads: map[string]time.Time{}}
+	return &Warmer{cfg: cfg, pace: cfg.Meter.Scheduler().Pace(cfg.Now), wake: make(chan struct{}, 1), reads: map[string]time.Time{}}
 }
 
-// Warm queues a study to be copied into this node's journal, so that it can be read without any
+// Warm queues a study to be brought into this node's cache, so that it can be read without any
 // other node. It does not wait, and reports whether the whole study is here already. It returns
-// status.ErrNotFound for an unknown study, status.ErrFull if hot copies have no space for it, and
+// status.ErrNotFound for an unknown study, status.ErrFull if the cache has no space for it, and
 // status.ErrLimit if the queue is full.
 func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) {
 	_, err = w.cfg.Catalog.Study(ctx, study)
@@ -79,8 +85,8 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	if err != nil || len(cold) == 0 {
 		return err == nil, err
 	}
-	if allowed := w.cfg.Store.HotAllowed(); size > allowed {
-		return false, fmt.Errorf("%w: the study has %d bytes, and hot copies may take %d here: see journal.hot_bytes", status.ErrFull, size, allowed)
+	if allowed := w.cfg.Store.Cache().Allowed(); size > allowed {
+		return false, fmt.Errorf("%w: the study has %d bytes, and the read cache may take %d here: see journal.hot_bytes", status.ErrFull, size, allowed)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -98,17 +104,32 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	return false, nil
 }
 
-// cold returns the instances of a study that are not in this node's journal. The others count as
-// used now. size is the space that the hot copies of all take. They keep the form that they have in
-// their packs. An unsealed instance counts with its size as received.
-func (w *Warmer) cold(ctx context.Context, study string) (cold []catalog.Located, size int64, err error) {
+// cold counts, by pack, the instances of a study that are neither in this node's journal nor in its
+// cache. Unsealed ones count under the zero ID. The others count as used now. size is the space that
+// the study takes in the cache.
+func (w *Warmer) cold(ctx context.Context, study string) (cold map[place.PackID]int, size int64, err error) {
+	cold = map[place.PackID]int{}
 	for l, err := range w.cfg.Catalog.Served(ctx, study, "") {
 		if err != nil {
 			return nil, 0, err
 		}
-		size += cmp.Or(l.Entry.Size, l.Instance.Size)
-		if !w.cfg.Store.Journal().Touch(journal.Key(l.Instance.Version)) {
-			cold = append(cold, l.Located)
+		if w.cfg.Store.Journal().Touch(journal.Key(l.Instance.Version)) {
+			continue
+		}
+		if cold[l.Pack]++; l.State != catalog.VersionSealed {
+			size += l.Instance.Size
+		}
+	}
+	for id := range cold {
+		p, err := w.cfg.Catalog.Pack(ctx, id)
+		if status.IsNotFound(err) { // unsealed, or resealed meanwhile
+			continue
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		if size += p.StreamBytes; w.cfg.Store.Cache().Touch(retrieve.ShardsOf(p)) {
+			delete(cold, id)
 		}
 	}
 	return cold, size, nil
@@ -116,16 +137,19 @@ func (w *Warmer) cold(ctx context.Context, study string) (cold []catalog.Located
 
 // Status returns the size of the hot copies and the state of the queue.
 func (w *Warmer) Status() HotStatus {
-	j := w.cfg.Store.Journal().Stats()
+	j, cached := w.cfg.Store.Journal().Stats(), w.cfg.Store.Cache().Bytes()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return HotStatus{Instances: j.Released, Bytes: j.HotBytes, Allowed: w.cfg.Store.HotAllowed(), Waiting: len(w.asked), Brought: w.brought, Why: w.why}
+	return HotStatus{
+		Instances: j.Released, Bytes: j.HotBytes + cached, CachedBytes: cached, Allowed: w.cfg.Store.HotAllowed(),
+		Waiting: len(w.asked), Brought: w.brought, Why: w.why,
+	}
 }
 
-// NoteRead records that an instance of a study was read from its pack. It ignores reads by admins
-// and by the ring itself, which do not predict further reads.
+// NoteRead records that an instance of a study was read from its pack. It ignores reads by the ring
+// itself, which do not predict further reads.
 func (w *Warmer) NoteRead(p catalog.Principal, study string) {
-	if p.Kind == catalog.PrincipalPerson || p.Kind == catalog.PrincipalSystem || p.Kind == catalog.PrincipalNode {
+	if p.Kind == catalog.PrincipalSystem || p.Kind == catalog.PrincipalNode {
 		return
 	}
 	w.mu.Lock()
@@ -137,6 +161,10 @@ func (w *Warmer) NoteRead(p catalog.Principal, study string) {
 
 // Run copies the queued studies until ctx ends.
 func (w *Warmer) Run(ctx context.Context) {
+	ctx = flow.InBackground(ctx)
+	var sifting sync.WaitGroup
+	defer sifting.Wait()
+	sifting.Go(func() { w.keepSifting(ctx) }) // ends with ctx
 	tick := time.NewTicker(warmRest)
 	defer tick.Stop()
 	for {
@@ -185,7 +213,7 @@ func (w *Warmer) ended(study string, err error) {
 	delete(w.reads, study)
 }
 
-// bring journals the sealed instances of a study that are not here.
+// bring fills the cache with the packs of a study that are not here.
 func (w *Warmer) bring(ctx context.Context, study string) error {
 	cold, size, err := w.cold(ctx, study)
 	if status.IsNotFound(err) {
@@ -194,19 +222,34 @@ func (w *Warmer) bring(ctx context.Context, study string) error {
 	if err != nil {
 		return err
 	}
-	if w.isRead(study) && size > w.cfg.Store.HotAllowed()/warmPart {
-		return nil
+	if w.isRead(study) { // all of these count as one reader, so that a crawler cannot flush the cache
+		ctx = flow.InBackground(w.cfg.Meter.Scheduler().ForReader(ctx, "warmer", w.cfg.Now))
+		if size > w.cfg.Store.HotAllowed()/warmPart || w.cfg.Store.Cache().Floods(ctx) {
+			return nil
+		}
 	}
-	for _, l := range cold {
-		if l.State != catalog.VersionSealed { // its turn comes when it is asked for again
+	pace := func(n int64) error {
+		return w.pace.Wait(ctx, n, func() flow.Rates { return flow.Yielding(warmRate) })
+	}
+	for id, instances := range cold {
+		p, err := w.cfg.Catalog.Pack(ctx, id)
+		if status.IsNotFound(err) { // its turn comes when it is asked for again
 			continue
 		}
-		if err := w.pace.Wait(ctx, l.Entry.Size); err != nil {
+		if err != nil {
 			return err
 		}
-		if err := w.instance(ctx, l); err != nil {
+		ref, err := w.cfg.Source.PackRef(p)
+		if err != nil {
 			return err
 		}
+		if err := w.cfg.Store.Cache().Fill(ctx, ref, pace); err != nil {
+			return status.FromStore(err)
+		}
+		w.filled.Store(id, study)
+		w.mu.Lock()
+		w.brought += int64(instances)
+		w.mu.Unlock()
 	}
 	return w.cfg.Store.Evict()
 }
@@ -217,39 +260,51 @@ func (w *Warmer) isRead(study string) bool {
 	return len(w.asked) == 0 || w.asked[0] != study
 }
 
-func (w *Warmer) instance(ctx context.Context, l catalog.Located) error {
-	if err := w.cfg.Store.Ready(); err != nil { // the room is for senders
-		return status.FromStore(err)
+// keepSifting sifts soon after a deletion, and more slowly after other changes of the catalog.
+func (w *Warmer) keepSifting(ctx context.Context) {
+	var applied, deletions uint64
+	for pause, rests := siftEvery, siftRest; load.Pause(ctx, pause) == nil; rests++ {
+		if w.cfg.Store.Cache().Bytes() == 0 || applied == w.cfg.Catalog.Applied() {
+			continue
+		}
+		at, began := w.cfg.Catalog.Applied(), w.cfg.Now()
+		now, err := w.cfg.Catalog.Deletions(ctx)
+		if err == nil && now == deletions && rests < siftRest {
+			continue
+		}
+		if err == nil {
+			err = w.sift(ctx)
+		}
+		if err == nil {
+			applied, deletions, rests = at, now, 0
+		} else if ctx.Err() == nil {
+			w.cfg.Log.Warn("read cache not compared with the catalog; retrying", "err", err)
+		}
+		pause = min(load.IdlePause(w.cfg.Now().Sub(began), siftEvery), evictEvery)
 	}
-	key := journal.Key(l.Instance.Version)
-	if _, here := w.cfg.Store.Journal().Stat(key); here { // sent again meanwhile
-		return nil
-	}
-	from, err := w.cfg.Source.OpenPacked(ctx, l)
-	if status.IsNotFound(err) { // its pack may have been replaced meanwhile
-		if now, unknown := w.cfg.Catalog.Find(ctx, l.Instance.Version); unknown == nil && now.State == catalog.VersionSealed {
-			l.Pack, l.Entry = now.Pack, now.Entry
-			from, err = w.cfg.Source.OpenPacked(ctx, l)
+}
+
+// sift removes the cached packs that the catalog does not list. A study that was resealed is brought again.
+func (w *Warmer) sift(ctx context.Context) error {
+	cached := map[place.PackID]bool{}
+	err := w.cfg.Store.Cache().Sift(func(id place.PackID, encode place.EncodeID) (bool, error) {
+		p, err := w.cfg.Catalog.Pack(ctx, id)
+		if status.IsNotFound(err) {
+			if study, ok := w.filled.Load(id); ok {
+				_, _ = w.Warm(ctx, study.(string)) // it may be deleted, or no longer fit
+			}
+			return false, nil
+		}
+		if err == nil && w.cfg.Store.Cache().Has(retrieve.ShardsOf(p), 0, p.ManifestOffset) {
+			cached[id] = true
+			w.filled.Store(id, p.Study)
+		}
+		return err == nil && p.Encode == encode, err
+	})
+	for id := range w.filled.Range {
+		if err == nil && !cached[id.(place.PackID)] {
+			w.filled.Delete(id)
 		}
 	}
-	if err != nil {
-		return err
-	}
-	if _, err := w.cfg.Backlog.JournalAgain(ctx, l, from); err != nil {
-		return err
-	}
-	now, err := w.cfg.Catalog.Find(ctx, l.Instance.Version)
-	if err != nil && !status.IsNotFound(err) {
-		return err
-	}
-	if err == nil && now.State == catalog.VersionSealed { // else it was sent again, and this may be one of its two copies
-		w.cfg.Store.Journal().Release(key)
-	}
-	if err := w.cfg.Backlog.SettleDeletion(ctx, l.Instance.Version); err != nil && !errors.Is(err, context.Canceled) { // it may have been deleted meanwhile
-		return err
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.brought++
-	return nil
+	return err
 }

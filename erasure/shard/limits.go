@@ -21,6 +21,8 @@ const (
 	// syncEveryBytes starts write-back while a shard is being written, so that the fsync at
 	// its end does not wait for all of it.
 	syncEveryBytes = 16 << 20
-	// verifyBytes is how much of a file Verify and ReadAt take from the disk in one call.
+	// verifyBytes is how much of a file Verify takes from the disk in one call.
 	verifyBytes = 1 << 20
+	// readBytesMax is the same for ReadAt: 2 MiB with their checksums.
+	readBytesMax = 2<<20 + 4<<10
 )

@@ -185,7 +185,7 @@ func (r *Reader) blocks(off, n int64, use func(block int64, payload, sum []byte)
 	}
 	blockBytes, body := int64(r.h.BlockBytes), r.h.Shape().BodyBytes()
 	first, last := off/blockBytes, (off+n-1)/blockBytes
-	perRead := verifyBytes / (blockBytes + sumBytes)
+	perRead := readBytesMax / (blockBytes + sumBytes)
 	buf := direct.Borrow(int(min(last-first+1, perRead)*(blockBytes+sumBytes)) + direct.Slack)
 	defer buf.Return()
 	for ; first <= last; first += perRead {

@@ -145,6 +145,9 @@ func (h *aeAPI) remove(c call) (none, error) {
 	if err != nil {
 		return none{}, err
 	}
+	if isBulk, _ := setting.BulkAEs.Key(title).Get(h.member.Catalog()); isBulk { // most have no mark
+		web = append(web, setting.BulkAEs.Key(title).Remove())
+	}
 	if err := h.member.Do(c.ctx, c.by, append(web, catalog.RemoveAE{Title: title})...); err != nil {
 		return none{}, fmt.Errorf("remove the AE: %w", err)
 	}

@@ -90,6 +90,12 @@ func table(h handlers) []Route {
 		{"GET", "/v1/sites/{site}/timezone", access.Observe, "Show the time zone of a site.", answer(h.ring.timezone)},
 		{"POST", "/v1/sites/{site}/timezone", access.Operate, "Set the time zone of a site.",
 			answerTo(ringBytesMax, h.ring.setTimezone)},
+		{"GET", "/v1/site-limits", access.Observe, "List the limits on the background traffic of the sites.", answer(h.ring.limits)},
+		{"POST", "/v1/sites/{site}/limit", access.Operate, "Limit the background traffic of a site.",
+			answerTo(ringBytesMax, h.ring.setLimit)},
+		{"GET", "/v1/bulk", access.Admin, "List the AEs and HTTP tokens that are marked as bulk.", answer(h.ae.bulkCallers)},
+		{"POST", "/v1/bulk", access.Admin, "Mark an AE or an HTTP token as bulk, or take the mark away.",
+			answerTo(ringBytesMax, h.ae.markBulk)},
 
 		// Disks and shards.
 		{"GET", "/v1/disks", access.Observe, "List the node's disks.", answer(h.storage.listDisks)},

@@ -37,7 +37,7 @@ func (r *Registry) UsePeople(people People) { r.people = people }
 // Policy returns the policy of the archive.
 func (r *Registry) Policy() access.Policy {
 	return access.Policy{
-		Allow: r.Allow, Quality: r.SeesRejected, Links: r.followsLinks, Limits: r.Limits, ReadOnly: r.readOnly,
+		Allow: r.Allow, Quality: r.SeesRejected, Links: r.followsLinks, Bulk: r.isBulk, Limits: r.Limits, ReadOnly: r.readOnly,
 		Emergency: r.EmergencyReason, Mandate: r.mandate, KnowsAnnotate: true,
 	}
 }

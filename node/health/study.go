@@ -219,7 +219,7 @@ func (rep *Reporter) Verify(ctx context.Context, p catalog.Principal, uid string
 }
 
 func (rep *Reporter) verifyInstance(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (err error) {
-	o, err := rep.cfg.Open(ctx, p, in)
+	o, err := rep.cfg.Open(retrieve.Uncached(ctx), p, in)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ func (s *Services) openPrefetch(cfg Config) {
 	s.calendar = orders.NewCalendar(s.orders)
 	s.prefetch = prefetch.New(prefetch.Config{
 		Catalog: cfg.Catalog, Ring: a.Ring(), Appointments: s.appointments, Identities: a.Identities().Linked,
-		Warm: a.Warmer().Warm, HotAllowed: a.Store().HotAllowed, Now: cfg.Env.Now, Log: cfg.Env.Log,
+		Warm: a.Warmer().Warm, HotAllowed: a.Store().Cache().Allowed, Now: cfg.Env.Now, Log: cfg.Env.Log,
 		Questioned: a.Identities().Questioned,
 	})
 	s.loops = append(s.loops, s.prefetch.Run)

@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/prefetch"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/node/config"
@@ -131,7 +132,8 @@ func (h *hospital) hot(nodes ...string) string {
 		for _, study := range h.studies {
 			for l, err := range n.Catalog().Served(h.Context(), study, "") {
 				h.must(err)
-				if _, here := n.Archive().Store().Journal().Stat(journal.Key(l.Instance.Version)); here {
+				_, here := n.Archive().Store().Journal().Stat(journal.Key(l.Instance.Version))
+				if p, err := n.Catalog().Pack(h.Context(), l.Pack); here || err == nil && n.Archive().Store().Cache().Has(retrieve.ShardsOf(p), l.Entry.Offset, l.Entry.Size) {
 					list = append(list, study)
 				}
 			}

@@ -69,6 +69,10 @@ type Request struct {
 	Condition bool `json:"condition,omitempty"`
 	// Warm asks the node to keep hot copies of this study; the answer is a WarmStudy.
 	Warm string `json:"warm,omitempty"`
+	// Line tells a node of the same site whether the sender has background traffic, by flow.Direction.
+	Line *[2]bool `json:"line,omitempty"`
+	// Distance asks how long this source of a migration takes to answer; the answer is a time.Duration.
+	Distance string `json:"distance,omitempty"`
 	// Replica asks for the hash of the node's catalog at this index; the answer is a replicaHash.
 	Replica uint64 `json:"replica,omitempty"`
 	// Range asks for the hash of a part of it; the answer is a replicaHash too.
@@ -207,6 +211,8 @@ const (
 	CallReach
 	CallLeave
 	CallCondition
+	CallLine
+	CallDistance
 	callCount
 )
 
@@ -228,6 +234,10 @@ func (r Request) call() Call {
 		return CallLeave
 	case r.Condition:
 		return CallCondition
+	case r.Line != nil:
+		return CallLine
+	case r.Distance != "":
+		return CallDistance
 	case r.Warm != "":
 		return CallWarm
 	case r.Sessions != nil:

@@ -133,8 +133,8 @@ func TestAWarmedDenseStudyNeedsNoShard(t *testing.T) {
 		s.node("a1").Kill()
 		for _, name := range []string{"b1", "c1"} {
 			s.ring.must(s.node(name).Disk.Mount().RemoveAll("/osteon/shards"))
-			if hot := s.node(name).Node().Archive().Store().Journal().Stats().Released; hot != len(objects) {
-				t.Errorf("%s has %d hot copies of %d", name, hot, len(objects))
+			if hot := s.node(name).Node().Archive().Store().Journal().Stats().Released; hot != len(objects) && s.cachedAt(name) == 0 {
+				t.Errorf("%s has %d hot copies of %d, and nothing cached", name, hot, len(objects))
 			}
 		}
 		s.wantAllReadable(objects)

@@ -44,6 +44,8 @@ type Disk struct {
 	watch   func(op Op, name string) error
 	// opening is told the name of each file before it is opened for reading.
 	opening atomic.Pointer[func(name string)]
+	// reading is told of each read at an offset before it happens. It may block.
+	reading atomic.Pointer[func(name string, bytes int)]
 	locks   map[*fileLock]struct{} // of all mounts, ended ones too
 }
 

@@ -56,7 +56,11 @@ func (n *Node) shrink(percent int64) {
 // noise makes a new study that does not compress.
 func (s *scenario) noise(bytes int) *object {
 	s.load.next++
-	o := &object{study: fmt.Sprint("2.25.9", s.load.next), uid: fmt.Sprint("2.25.7.", s.load.next), number: 1}
+	return s.noiseIn(fmt.Sprint("2.25.9", s.load.next), fmt.Sprint("2.25.7.", s.load.next), bytes)
+}
+
+func (s *scenario) noiseIn(study, uid string, bytes int) *object {
+	o := &object{study: study, uid: uid, number: 1}
 	o.series = o.study + ".1"
 	pixels, d := make([]byte, bytes), new(dicom.Dataset)
 	rand.NewChaCha8(sha256.Sum256([]byte(o.uid))).Read(pixels)

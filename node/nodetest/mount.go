@@ -308,6 +308,9 @@ func (f *file) Read(p []byte) (int, error) {
 
 // ReadAt reads at an offset.
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	if reading := f.mount.disk.reading.Load(); reading != nil {
+		(*reading)(f.name, len(p))
+	}
 	f.mount.tree.mu.Lock()
 	defer f.mount.tree.mu.Unlock()
 	if f.node.isDir {

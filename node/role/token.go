@@ -87,6 +87,9 @@ func RemoveToken(cat *catalog.Catalog, t catalog.Bearer) []catalog.Command {
 	if _, err := grantsKey(t).Get(cat); err == nil {
 		commands = append(commands, grantsKey(t).Remove())
 	}
+	if isBulk, _ := setting.BulkTokens.Key(t.Name).Get(cat); isBulk { // most have no mark
+		commands = append(commands, setting.BulkTokens.Key(t.Name).Remove())
+	}
 	if cat.Reached(Edition) {
 		commands = append(commands, setting.Emergencies.Key("token/"+t.Name).Remove(), CreatorKey(t).Remove())
 	}

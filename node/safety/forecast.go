@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/erasure/room"
+	"osteon/node/internal/line"
 	"osteon/raft/catalog"
 )
 
@@ -218,11 +219,16 @@ func (as *Assessor) rebuildTimes(ctx context.Context, rate float64) (node, site 
 	if err != nil {
 		return 0, 0, err
 	}
+	free := float64(as.repairLimit) * room.UrgentBoost
+	limited := line.MeanRate(as.cat, nodes, free)
 	transfer := func(r room.Rebuild) time.Duration {
 		const century = 100 * 365 * 86400
 		seconds := r.Paced / float64(as.repairLimit)
 		if rate > 0 {
 			seconds = max(seconds, r.AtSite/rate)
+		}
+		if limited < free {
+			seconds = max(seconds, r.OverLine/limited)
 		}
 		return time.Duration(min(seconds, century) * float64(time.Second)).Round(time.Minute)
 	}

@@ -24,6 +24,7 @@ import (
 	"osteon/dicomsvc/route"
 	"osteon/dicomsvc/share"
 	"osteon/dicomsvc/webhook"
+	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -44,6 +45,8 @@ type Config struct {
 	LocalTime func() *time.Location
 	Settings  *config.Config
 	Env       config.Env
+	// AskDistance is that of migrate.Config. It may be nil.
+	AskDistance func(ctx context.Context, at place.NodeID, title string) (time.Duration, error)
 	// Signer signs the summaries of migration reports.
 	Signer verify.Signer
 	// Codecs returns the frame codecs. It may be called once the node serves requests.

@@ -26,3 +26,10 @@ func TestStoredBytesOfARehearsal(t *testing.T) {
 	stores(t, LastRestore, Restoration{Version: 1, Rehearsal: true}, "backup/restored",
 		`{"version":1,"began":`+never+`,"backup":`+never+`,"epoch":0,"index":0,"first":0,"newest":`+never+`,"rehearsal":true}`)
 }
+
+func TestStoredBytesOfLimitsAndBulkMarks(t *testing.T) {
+	limit := SiteLimit{Version: 1, Rate: 2_500_000, Hours: "07:00-19:00"}
+	stores(t, SiteLimits.Key("b"), limit, "site/limit/b", `{"version":1,"rate":2500000,"hours":"07:00-19:00"}`)
+	stores(t, BulkAEs.Key("RESEARCH"), true, "bulk/ae/RESEARCH", "\x01")
+	stores(t, BulkTokens.Key("export"), true, "bulk/token/export", "\x01")
+}

@@ -444,6 +444,9 @@ func (r *devRing) start(ctx context.Context, n *devNode) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "OSTEON_") }) // meant for this process
 	cmd.Env = append(cmd.Env, TrialVariable+"=true")
+	if seek, ok := os.LookupEnv(SeekVariable); ok {
+		cmd.Env = append(cmd.Env, SeekVariable+"="+seek)
+	}
 	if r.openConsole {
 		cmd.Env = append(cmd.Env, DemoVariable+"=true")
 	}

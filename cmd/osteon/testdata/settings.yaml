@@ -115,9 +115,9 @@ settings:
   repair.rate: The most bytes of shards that this node rebuilds per second. The limit is four times higher if two more losses would lose data, and is lifted if one would.
   repair.grace: How long a node may be down before its shards are rebuilt elsewhere, provided that the data is safe without it. Use the same value on all nodes.
   journal.segment_bytes: The size of a segment file. A segment also ends after about 16,000 objects. On a disk below 25 GiB, the default is 1 % of the disk.
-  journal.hot_bytes: The space for hot copies. The node keeps fewer when less than a tenth of the disk is free, or up to 14 % of a small disk.
+  journal.hot_bytes: The space for hot copies and the [read cache](guide/lines.md#the-read-cache). The node keeps less when less than a tenth of the disk is free, or up to 14 % of a small disk.
   journal.hot_instances: The most hot copies. Each takes about 80 bytes of memory.
-  journal.hot_age: Drop a hot copy this long after it was stored or last read here.
+  journal.hot_age: Drop a hot copy or a cached range this long after it was stored or last read here.
   catalog.cache_bytes: The cache for decrypted catalog blocks, at least 32 MiB. Stores slow down when the catalog is many times larger than the cache.
   search.names: "How fuzzy matching compares the words of a person's name, for callers that ask for it: `prefix`, `sound`, `prefix+sound` or `off`."
   search.timezone: The time zone of stored dates and times that have no UTC offset (0008,0201), such as `Europe/Berlin`. Queries that give an offset use it. Without any zone, times are not converted.

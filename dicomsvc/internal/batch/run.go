@@ -14,11 +14,12 @@ import (
 	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/flow"
 )
 
 // Run works on the running batches while this node owns that job, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	s.ring.Run(ctx, job.Job{Name: "run batches", Owner: job.OneNode("batches"), Every: stepEvery, Step: s.step})
+	s.ring.Run(flow.InBackground(ctx), job.Job{Name: "run batches", Owner: job.OneNode("batches"), Every: stepEvery, Step: s.step})
 }
 
 // step gives the batches their turns. One that fails holds up no other.

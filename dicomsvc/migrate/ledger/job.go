@@ -21,6 +21,8 @@ type Job struct {
 	// Hours is when the job may copy, such as "19:00-06:00", in the time zone Zone. Empty is always.
 	Hours string `json:"hours,omitempty"`
 	Zone  string `json:"zone,omitempty"`
+	// Site is where the source is, and so where the job runs. It is empty below edition 7.
+	Site place.SiteID `json:"site,omitempty"`
 	// Parallel is how many studies are copied at once.
 	Parallel int  `json:"parallel,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
@@ -80,6 +82,8 @@ type Progress struct {
 	// Trouble says why the job makes no progress, and TroubleSince since when.
 	Trouble      string    `json:"trouble,omitempty"`
 	TroubleSince time.Time `json:"trouble_since,omitzero"`
+	// HandedOver is when a job with a Site last went to the next node because it had stalled.
+	HandedOver time.Time `json:"handed_over,omitzero"`
 }
 
 func jobKey(source string) string      { return "job " + source }

@@ -111,6 +111,22 @@ test("a drain shows as a job, and can be cancelled", async (t) => {
   await page.getByRole("button", { name: "Pause repairs" }).waitFor();
 });
 
+test("a site gets a limit, and loses it", async (t) => {
+  const page = await open(t, "/nodes");
+  await press(page, "Limit the background traffic of site b");
+  await page.getByLabel("Limit in Mbit/s").fill("2,5");
+  await page.getByLabel("Hours").fill("7-19");
+  await checkAccessible(page);
+  await shot(page, "site-limit");
+  await press(page, "Save");
+  await page.locator(".card").getByText("limited to 2.5 Mbit/s during 07:00-19:00").waitFor();
+  assert.deepEqual(await ask(["site", "limit", "b"]), [{ site: "b", rate: 312500, hours: "07:00-19:00" }]);
+  await press(page, "Limit the background traffic of site b");
+  await page.getByLabel("Limit in Mbit/s").fill("");
+  await press(page, "Save");
+  await page.getByText("Site b has no limit.").waitFor();
+});
+
 test("a site is paused, and pausing a second one needs consent", async (t) => {
   const page = await open(t, "/nodes");
   await press(page, "Pause site b");

@@ -53,7 +53,8 @@ func (w *rewind) tokens(ctx context.Context) error {
 	revoked, err := missing(old, last, name), cmp.Or(err1, err2)
 	for _, t := range old {
 		if id := hex.EncodeToString(t.Hash[:]); slices.Contains(revoked, t.Name) {
-			err = cmp.Or(err, w.Do(catalog.RemoveBearer{Name: t.Name}, setting.TokenGrants.Key(id).Remove(), setting.TokenCreators.Key(id).Remove()))
+			err = cmp.Or(err, w.Do(catalog.RemoveBearer{Name: t.Name}, setting.TokenGrants.Key(id).Remove(), setting.TokenCreators.Key(id).Remove(),
+				setting.BulkTokens.Key(t.Name).Remove()))
 		}
 	}
 	w.name(revoked, "These tokens stay revoked: %s.")

@@ -9,6 +9,7 @@ import { may } from "../lib/session.js";
 import { badge, banner, button, card, disclosure, pageHeader, row, table, toast } from "../lib/ui.js";
 import { manageNode, pauseSite, resumeSite } from "./ring/duties.js";
 import { addNode } from "./ring/join.js";
+import { describeLimit, limitSite } from "./ring/limit.js";
 import { sitesOf, twoLines } from "./ring/parts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -31,11 +32,13 @@ export default function nodesPage({ signal }) {
       actions: may("admin") && button("Add a node", add, { kind: "primary", icon: "plus" }),
     }),
     live(signal, async (options) => {
-      const { node, nodes, survives } = await get("/api/v1/status", options);
-      return { self: node, nodes: nodes ?? [], decides: survives.quorum !== "lost" };
-    }, ({ self, nodes, decides }, reload) => [
+      const [{ node, nodes, survives }, limits] =
+        await Promise.all([get("/api/v1/status", options), get("/api/v1/site-limits", options)]);
+      return { self: node, nodes: nodes ?? [], decides: survives.quorum !== "lost", limits: limits ?? [] };
+    }, ({ self, nodes, decides, limits }, reload) => [
       outage(nodes, decides),
-      sitesOf(nodes).map((site) => siteCard(site, { self, nodes, reload, signal })),
+      sitesOf(nodes).map((site) =>
+        siteCard(site, { self, nodes, reload, signal }, limits.find((limit) => limit.site === site))),
     ]),
     live(signal, (options) => get("/api/v1/upgrade", options), releaseCard, releaseMillis),
   ];
@@ -60,14 +63,18 @@ function outage(nodes, decides) {
 /**
  * @param {string} site
  * @param {Ring} ring
+ * @param {Schemas["admin.SiteLimit"] | undefined} limit
  * @returns {HTMLElement}
  */
-function siteCard(site, ring) {
+function siteCard(site, ring, limit) {
   const nodes = ring.nodes.filter((node) => node.site === site);
   const maintenance = nodes.some((node) => node.state === "paused")
     ? button("Resume", () => resumeSite(site, ring), { kind: "small", icon: "play", name: `Resume site ${site}` })
     : button("Pause", () => pauseSite(site, ring), { kind: "small", icon: "pause", name: `Pause site ${site}` });
-  return card({ title: `Site ${site}`, actions: may("operate") && maintenance },
+  const limiter = sitesOf(ring.nodes).length > 1 && button("Limit…", () => limitSite(site, limit).then(ring.reload),
+    { kind: "small", name: `Limit the background traffic of site ${site}` });
+  return card({ title: `Site ${site}`, actions: may("operate") && [limiter, maintenance] },
+    describeLimit(limit) !== "" && h("p", { class: "muted" }, describeLimit(limit)),
     h("div", { class: "ring-even" }, table(`Nodes of site ${site}`, nodes, [
       { title: "Node", cell: (node) => [h("strong", null, node.name), node.node === ring.self && " (this node)"] },
       { title: "State", cell: stateOf },

@@ -20,7 +20,7 @@ func TestSealingYieldsToSenders(t *testing.T) {
 		seals       int64
 		least, most time.Duration
 	}{
-		{"nobody sends", 0, nil, 1 << 30, 0, 2 * sealIdle},
+		{"nobody sends", 0, nil, 1 << 30, 0, 0},
 		{"100 MiB/s arrive", mega, nil, 205 * mega, 9 * time.Second, 11 * time.Second},
 		{"a thin line", mega / 100, nil, 81 * mega, 9 * time.Second, 11 * time.Second},
 		{"senders send to others only", 0, func(p *SealPace) { p.SetBusy(true) }, 81 * mega, 9 * time.Second, 11 * time.Second},
@@ -29,7 +29,8 @@ func TestSealingYieldsToSenders(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := new(Meter).SealPace(time.Now)
+				m := new(Meter)
+				p := m.SealPace(time.Now)
 				if tc.set != nil {
 					tc.set(p)
 				}
@@ -39,7 +40,7 @@ func TestSealingYieldsToSenders(t *testing.T) {
 				defer cancel()
 				senders.Go(func() {
 					for ctx.Err() == nil {
-						p.meter.arrived.Add(tc.arriving)
+						m.Arrive(int(tc.arriving))
 						time.Sleep(10 * time.Millisecond)
 					}
 				})
@@ -60,11 +61,12 @@ func TestSealingYieldsToSenders(t *testing.T) {
 
 func TestSealingThatWaitsEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := new(Meter).SealPace(time.Now)
+		m := new(Meter)
+		p := m.SealPace(time.Now)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		p.meter.arrived.Add(1)
-		p.granted(1 << 30)
+		m.Arrive(1)
+		_ = p.Wait(ctx, 1<<30)
 		if err := p.Wait(ctx, 1<<30); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("wait says %v", err)
 		}
@@ -74,7 +76,8 @@ func TestSealingThatWaitsEnds(t *testing.T) {
 // Who asks for much at a time is not overtaken for ever by one who asks for little.
 func TestSealersShareThePace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := new(Meter).SealPace(time.Now)
+		m := new(Meter)
+		p := m.SealPace(time.Now)
 		p.SetBusy(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		var little sync.WaitGroup
@@ -108,12 +111,13 @@ func TestOptionalWorkPausesWhileSendersSend(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := new(Meter).SealPace(time.Now)
+				m := new(Meter)
+				p := m.SealPace(time.Now)
 				tc.set(p)
 				began, yield := time.Now(), p.Yield(tc.budget)
 				for range steps {
 					time.Sleep(step)
-					p.meter.arrived.Add(tc.arriving)
+					m.Arrive(int(tc.arriving))
 					if err := yield(t.Context()); err != nil {
 						t.Fatal(err)
 					}
@@ -128,7 +132,8 @@ func TestOptionalWorkPausesWhileSendersSend(t *testing.T) {
 
 func TestLaterPausesMakeUpForALongStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := new(Meter).SealPace(time.Now)
+		m := new(Meter)
+		p := m.SealPace(time.Now)
 		p.SetBusy(true)
 		yield, total := p.Yield(time.Hour), time.Duration(0)
 		time.Sleep(time.Second / 2)
