@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -162,6 +163,10 @@ var ErrAbsent = errors.New("not installed")
 
 // StartOrthanc runs Orthanc over a directory, with its database's and storage's syncs on. It knows receiver as a destination of C-MOVE.
 func StartOrthanc(ctx context.Context, dir string, receiver *Receiver) (*Archive, error) {
+	return startOrthanc(ctx, dir, receiver, nil)
+}
+
+func startOrthanc(ctx context.Context, dir string, receiver *Receiver, settings map[string]any) (*Archive, error) {
 	binary, err := exec.LookPath("Orthanc")
 	if err != nil {
 		return nil, fmt.Errorf("start Orthanc: %w (Debian package orthanc)", ErrAbsent)
@@ -181,6 +186,7 @@ func StartOrthanc(ctx context.Context, dir string, receiver *Receiver) (*Archive
 		"DicomCheckCalledAet": false, "SyncStorageArea": true, "StorageCompression": false, "UnknownSopClassAccepted": true, "StableAge": 60,
 		"DicomWeb": map[string]any{"Enable": true, "Root": "/dicom-web/"},
 	}
+	maps.Copy(config, settings)
 	if plugin := orthancWeb(); plugin != "" {
 		config["Plugins"] = []string{plugin}
 	}

@@ -60,7 +60,10 @@ type Row struct {
 	MBSecond  float64            `json:"mbPerSecond"`
 	Latency   map[string]float64 `json:"latencyMS"`
 	CPUPerGB  float64            `json:"cpuSecondsPerGB,omitempty"`
-	RSSBytes  int64              `json:"rssBytes,omitempty"` // of the largest process
+	// BusiestShare is the part of CPUPerGB that the busiest of several nodes took. On separate
+	// machines, that node limits the rate.
+	BusiestShare float64 `json:"busiestShare,omitempty"`
+	RSSBytes     int64   `json:"rssBytes,omitempty"` // of the largest process
 	// WrittenPerByte is what the archive's processes wrote to disk for each byte of data sets moved.
 	WrittenPerByte float64 `json:"writtenPerByte,omitempty"`
 	// KeptPerByte is how much the archive's lasting data grew for each byte of data sets stored. For
@@ -134,10 +137,14 @@ func (r *Report) Add(result *Result) error {
 		row.Latency[p.name] = float64(result.Latency.ValueAtPercentile(p.at)) / 1000
 	}
 	var written int64
+	var busiest, all time.Duration
 	for _, u := range result.Processes {
 		row.RSSBytes = max(row.RSSBytes, u.RSS)
-		written += u.Written
+		written, busiest, all = written+u.Written, max(busiest, u.CPU), all+u.CPU
 		row.Processes = append(row.Processes, Process{PID: u.PID, CPUSeconds: u.CPU.Seconds(), Written: u.Written, Moments: u.Moments})
+	}
+	if len(result.Processes) > 1 && all > 0 {
+		row.BusiestShare = float64(busiest) / float64(all)
 	}
 	if result.Beside {
 		row.CPUPerGB = 0
@@ -172,12 +179,12 @@ func ReadReport(from io.Reader) (*Report, error) {
 func (r *Report) Table(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if len(r.Rows) > 0 || len(r.Growth) == 0 {
-		fmt.Fprintln(t, "target\twork\tworkers\tper s\tMB/s\tp50 ms\tp99 ms\tmax ms\terrors\tCPU s/GB\tRSS MiB\twritten a byte\tsent a byte\tkept a byte")
+		fmt.Fprintln(t, "target\twork\tworkers\tper s\tMB/s\tp50 ms\tp99 ms\tmax ms\terrors\tCPU s/GB\tRSS MiB\twritten a byte\tsent a byte\tkept a byte\tbusiest node")
 	}
 	for _, row := range r.Rows {
-		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%s\t%s\t%s\t%s\t%s\n", row.Target, row.Scenario, row.Workers, row.PerSecond, row.MBSecond,
+		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", row.Target, row.Scenario, row.Workers, row.PerSecond, row.MBSecond,
 			row.Latency["p50"], row.Latency["p99"], row.Latency["max"], row.Errors, known(row.CPUPerGB, "%.1f"), known(float64(row.RSSBytes>>20), "%.0f"),
-			known(row.WrittenPerByte, "%.2f"), known(row.SentPerByte(), "%.2f"), known(row.KeptPerByte, "%.3f"))
+			known(row.WrittenPerByte, "%.2f"), known(row.SentPerByte(), "%.2f"), known(row.KeptPerByte, "%.3f"), known(100*row.BusiestShare, "%.0f%%"))
 	}
 	if len(r.Findings) > 0 {
 		fmt.Fprintln(t, "\nscenario\tstep\tfinding\tvalue\t")

@@ -34,6 +34,8 @@ type RingConfig struct {
 	Settings map[string]any
 	// WAN lies between the nodes; nil: they talk directly. Then a site has one node.
 	WAN *WAN
+
+	seek time.Duration // is added to each read of a shard file
 }
 
 // Ring is a ring of Osteon's processes on this machine.
@@ -97,6 +99,9 @@ func (r *Ring) open() (*Ring, error) {
 	r.orders = in
 	cmd := exec.Command(cfg.Binary, r.flags()...)
 	cmd.Stdin, cmd.Stdout = stdin, stdout
+	if cfg.seek > 0 {
+		cmd.Env = append(os.Environ(), "OSTEON_TRIAL_SEEK="+cfg.seek.String())
+	}
 	err = r.launch(cmd, cfg.Dir+"-dev.log")
 	stdin.Close()
 	stdout.Close()

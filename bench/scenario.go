@@ -24,6 +24,9 @@ type Scenario struct {
 	// Profile is what is stored when Options name none.
 	Profile string
 	Steps   func(Options) []Step
+
+	// seek is added to each read of a shard file. The ring then has one line, and a destination of C-MOVE.
+	seek time.Duration
 }
 
 // Step is a stretch of a scenario: something happens, clients work, and something is waited for.
@@ -70,6 +73,8 @@ type Options struct {
 	Studies int
 	// RTT are the round trips between the sites of wan; none: 2 to 40 ms, then loss and narrow lines.
 	RTT []time.Duration
+	// Files are the slices of the priors; nil: they are generated.
+	Files *Directory
 	// Say, if not nil, is told what begins and what came out.
 	Say func(format string, args ...any)
 }
@@ -130,6 +135,13 @@ func (s Scenario) Play(ctx context.Context, o Options, report *Report) (err erro
 		p.wan = NewWAN(Path{})
 		defer p.wan.Close()
 		cfg.WAN, cfg.Nodes = p.wan, 1
+	}
+	if s.seek > 0 {
+		if cfg.Receiver, err = Receive("VIEWER", "127.0.0.1:0"); err != nil {
+			return err
+		}
+		defer cfg.Receiver.Close()
+		cfg.Survive, cfg.seek, p.wan.shared = "site", s.seek, &lane{queue: 100 * time.Millisecond}
 	}
 	if p.ring, err = StartRing(ctx, cfg); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,9 @@ type WAN struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
 
+	// shared, if set, is the one line that all traffic takes, in both directions.
+	shared *lane
+
 	mu     sync.Mutex
 	closes []io.Closer
 }
@@ -101,23 +105,65 @@ func (w *WAN) before() (listen, advertise string, err error) {
 	if !w.own(l) || !w.own(u) {
 		return "", "", net.ErrClosed
 	}
-	r := &relay{wan: w, to: fmt.Sprintf("127.0.0.2:%d", port)}
+	r := w.relayTo(fmt.Sprintf("127.0.0.2:%d", port))
 	w.wait.Go(func() { r.streams(l) }) // Close ends both
 	w.wait.Go(func() { r.packets(u) })
 	return r.to, l.Addr().String(), nil
+}
+
+// beforeServer opens a relay of TCP before a server, and returns its address.
+func (w *WAN) beforeServer(address string) (string, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	if !w.own(l) {
+		return "", net.ErrClosed
+	}
+	w.wait.Go(func() { w.relayTo(address).streams(l) }) // Close ends it
+	return l.Addr().String(), nil
+}
+
+func (w *WAN) relayTo(address string) *relay {
+	return &relay{wan: w, to: address, in: cmp.Or(w.shared, new(lane)), out: cmp.Or(w.shared, new(lane))}
 }
 
 // relay stands before one node.
 type relay struct {
 	wan     *WAN
 	to      string
-	in, out lane
+	in, out *lane
 }
 
 // lane is one direction of a node's access line, which all its connections share.
 type lane struct {
 	mu   sync.Mutex
 	free time.Time // when the line has sent what it was given
+
+	// queue, unless it is 0, is how long the router's queue is. Streams wait in turn for room in it,
+	// as their congestion control would make them.
+	queue time.Duration
+	turn  sync.Mutex
+}
+
+// chunk returns how many bytes a stream sends in one turn.
+func (l *lane) chunk(p Path) int {
+	if l.queue == 0 || p.Rate == 0 {
+		return wanChunkBytes
+	}
+	return min(max(int(p.Rate/200), wanSegmentBytes), wanChunkBytes)
+}
+
+func (l *lane) awaitRoom(ctx context.Context) {
+	if l.queue == 0 {
+		return
+	}
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	l.mu.Lock()
+	room := l.free.Add(-l.queue)
+	l.mu.Unlock()
+	sleepUntil(ctx, room)
 }
 
 // arrival returns when n bytes that are sent now reach the other end, and whether they do.
@@ -150,8 +196,8 @@ func (r *relay) streams(l net.Listener) {
 		r.wan.wait.Go(func() { // ends with either connection, or Close
 			defer context.AfterFunc(r.wan.ctx, func() { caller.Close(); node.Close() })()
 			var both sync.WaitGroup
-			both.Go(func() { r.stream(&r.in, caller, node) })
-			both.Go(func() { r.stream(&r.out, node, caller) })
+			both.Go(func() { r.stream(r.in, caller, node) })
+			both.Go(func() { r.stream(r.out, node, caller) })
 			both.Wait()
 			caller.Close()
 			node.Close()
@@ -187,13 +233,14 @@ func (r *relay) stream(l *lane, from, to net.Conn) {
 	})
 	var latest time.Time
 	for {
-		b := make([]byte, wanChunkBytes)
+		b := make([]byte, l.chunk(*r.wan.path.Load()))
 		n, err := from.Read(b)
 		if n > 0 {
 			if room.Acquire(ctx, int64(n)) != nil {
 				break
 			}
 			path := *r.wan.path.Load()
+			l.awaitRoom(ctx)
 			at, _ := l.arrival(Path{RTT: path.RTT, Rate: path.Rate}, n)
 			for range (n + wanSegmentBytes - 1) / wanSegmentBytes {
 				if path.Loss > 0 && rand.Float64() < path.Loss {
@@ -247,7 +294,7 @@ func (r *relay) packets(u *net.UDPConn) {
 			r.wan.wait.Go(func() { r.answers(node, back) })
 			callers[from], to = there, there
 		}
-		r.post(&r.in, to, b[:n])
+		r.post(r.in, to, b[:n])
 	}
 }
 
@@ -261,7 +308,7 @@ func (r *relay) answers(node net.Conn, back chan<- parcel) {
 			return
 		}
 		if err == nil { // else nobody listens there just now
-			r.post(&r.out, back, b[:n])
+			r.post(r.out, back, b[:n])
 		}
 	}
 }

@@ -17,12 +17,13 @@ type benchScenarioCmd struct {
 	Names     []string        `arg:"" optional:"" name:"name" help:"Scenarios to run. Omit them to list the available ones."`
 	All       bool            `help:"Run all scenarios."`
 	Duration  time.Duration   `short:"d" help:"Duration of each workload. In the day scenario, the length of the whole day." default:"10s"`
-	Instances int             `help:"For the scale scenario: number of instances in the largest catalog." default:"10000"`
+	Instances int             `help:"For the scale scenario: number of instances in the largest catalog. For priors: slices of a study, at most 100." default:"10000"`
 	Profile   string          `help:"Kind of study to store: ct, mr, cr, dx, us, dbt, small, tiny or noise. Default: set by the scenario." values:"ct,mr,cr,dx,us,dbt,small,tiny,noise"`
 	Sites     int             `help:"Number of sites. Default: set by the scenario."`
 	Nodes     int             `help:"Number of nodes per site. Default: set by the scenario."`
 	Studies   int             `help:"For the day and group scenarios: number of studies. Default: 5000 for group; for day, it depends on the duration."`
 	RTT       []time.Duration `name:"rtt" help:"For the wan scenario: round-trip times between the sites. Default: 2 to 40 ms, followed by packet loss and limited bandwidth."`
+	From      string          `help:"For the priors scenario: take the slices from the DICOM files under DIR. Default: generated ones." type:"existingdir" placeholder:"DIR"`
 	Out       string          `short:"o" help:"Write the report to FILE: as a web page if the name ends in .html, otherwise as JSON." placeholder:"FILE"`
 }
 
@@ -51,6 +52,11 @@ func (c *benchScenarioCmd) Run(ctx context.Context, g *Globals) (err error) {
 	defer func() { err = errors.Join(err, remove()) }()
 	report := bench.NewReport(benchArgs())
 	options := bench.Options{Binary: binary, Dir: dir, Duration: c.Duration, Profile: c.Profile, Sites: c.Sites, Nodes: c.Nodes, Instances: c.Instances, Studies: c.Studies, RTT: c.RTT, Say: sayTo(g.stderr)}
+	if c.From != "" {
+		if options.Files, err = bench.ReadDirectory(ctx, c.From); err != nil {
+			return err
+		}
+	}
 	for _, s := range chosen {
 		if err := s.Play(ctx, options, report); err != nil {
 			return errors.Join(err, finish(g, report, c.Out)) // what was measured until then counts
