@@ -146,8 +146,9 @@ func (p *cachedPack) prepay(r *PackReader) (bytes int64) {
 	p.cache.mu.Lock()
 	defer p.cache.mu.Unlock()
 	for _, within := range p.window(r) {
-		for from, to := within[0], within[0]; to < within[1]; bytes += to - from {
-			from, to = p.cache.shelf.Gap(p.key, to, within[1], shelf.Claimed)
+		for at := within[0]; at < within[1]; {
+			from, to := p.cache.shelf.Gap(p.key, at, within[1], shelf.Claimed)
+			at, bytes = to, bytes+to-from
 		}
 	}
 	flow.Charge(p.reader.ctx, bytes)

@@ -51,7 +51,6 @@ func (s *Scheduler) Note(c Class) {
 // A set has the bit 1 << c for each class c in it.
 type set uint8
 
-func (s set) has(c Class) bool      { return s&(1<<c) != 0 }
 func (s set) hasAbove(c Class) bool { return s&(1<<c-1) != 0 }
 
 // active returns the classes that are using the lines. The caller holds mu.
