@@ -60,7 +60,7 @@ func priorsSteps(Options) []Step {
 		if s.Files == nil {
 			s.Say("priors: the slices are generated; give --from DIR for the figures of real CT")
 		} else if len(s.Files.files) < s.slices {
-			return fmt.Errorf("a study needs %d slices, and the directory has %d; give --instances", s.slices, len(s.Files.files))
+			s.Say("priors: a study has %d slices, so it repeats some of the %d files", s.slices, len(s.Files.files))
 		}
 		for _, stage := range []func(context.Context) error{s.fill, s.timeStudies, s.countTrips, s.timeCare, s.cutOff} {
 			if err := stage(ctx); err != nil {
@@ -81,7 +81,7 @@ func (s *priors) study() *Source {
 	}
 	d := &Directory{patients: 1, kinds: s.Files.kinds, digest: s.Files.digest, studies: []folder{{count: s.slices, series: []int{0}}}}
 	for i := range s.slices {
-		f := s.Files.files[i]
+		f := s.Files.files[i%len(s.Files.files)]
 		f.study, f.series = 0, 0
 		d.files = append(d.files, f)
 	}
