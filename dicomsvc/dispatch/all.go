@@ -83,13 +83,15 @@ func (q *Queue) RetryAndRelease(ctx context.Context, p catalog.Principal, f Filt
 			r.OnHold = len(held)
 			return err
 		}
-		for _, l := range held {
+		ready, err := q.queue.AwaitHolds(ctx, held)
+		r.OnHold = len(held) - len(ready)
+		for _, l := range ready {
 			if err := q.queue.Release(ctx, l); err != nil {
 				return err
 			}
 			r.Released++
 		}
-		return nil
+		return err
 	})
 	return r, err
 }

@@ -162,6 +162,28 @@ func (j journey) restore(backup io.Reader) {
 	}
 }
 
+// A restored ring takes a moment to put its destinations on hold. An admin can be faster.
+func TestAReleaseRightAfterARestoreCounts(t *testing.T) {
+	inWorldWith(t, 3, calm, func(w *world) {
+		k := kindsOfDestinations[0]
+		j := journey{world: w, kindOfDestination: k, to: k.open(w)}
+		backup := j.outageAndCancellation()
+		j.ring.Close()
+		j.ring = nodetest.New(j.T, nodetest.Config{Seed: 28, Dial: j.dial})
+		j.ring.FoundFrom(backup, "restored", "a")
+		all, waiting := j.queue().All(), dispatch.Filter{State: dispatch.Waiting}
+		list, err := all.List(j.Context(), officer, waiting)
+		if err != nil || len(list.Entries) == 0 || !list.Entries[0].OnHold {
+			j.Errorf("the list is %+v, %v; want entries on hold", list, err)
+		}
+		if r, err := all.RetryAndRelease(j.Context(), officer, dispatch.Filter{}); err != nil || r.Released != 1 {
+			j.Errorf("the retry gives %+v, %v; want one released destination", r, err)
+		}
+		time.Sleep(5 * time.Second)
+		j.awaitBacklog("the hold has ended", func(b dispatch.Backlog) bool { return !b.OnHold })
+	})
+}
+
 func (j journey) happen(study string) {
 	j.Helper()
 	j.store("CT", study, 1, 1)

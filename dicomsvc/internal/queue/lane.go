@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -16,6 +17,9 @@ import (
 
 // OnHold explains why the entries of a restored ring wait.
 const OnHold = "on hold since the ring was restored; osteon queue retry --to NAME releases the destination"
+
+// holdPatience bounds AwaitHolds.
+const holdPatience = 10 * time.Second
 
 // A Summary describes a lane. It holds no patient data.
 type Summary struct {
@@ -88,8 +92,35 @@ func (q *Queue) first(ctx context.Context, l Lane, term string) (Entry, error) {
 	return q.head(ctx, l)
 }
 
-// Pause returns the pause of a lane. Its Due is zero if the lane has none.
-func (q *Queue) Pause(ctx context.Context, l Lane) (Entry, error) { return q.Get(ctx, l.pauseKey()) }
+// Pause returns the pause of a lane. Its Due is zero if the lane has none. A lane counts as on hold
+// from the moment of a restore, before its hold is recorded.
+func (q *Queue) Pause(ctx context.Context, l Lane) (Entry, error) {
+	isDue, err1 := q.needsHold(l.Kind)
+	pause, err2 := q.Get(ctx, l.pauseKey())
+	pause.Restored = pause.Restored || isDue
+	return pause, errors.Join(err1, err2)
+}
+
+// AwaitHolds waits until a restore has recorded the holds of some lanes, because that would undo an
+// earlier Release. It returns the lanes that can be released now.
+func (q *Queue) AwaitHolds(ctx context.Context, lanes []Lane) (ready []Lane, err error) {
+	patience := holdPatience
+	for _, l := range lanes {
+		isDue, err := q.needsHold(l.Kind)
+		for ; isDue && err == nil && patience > 0; patience -= tick / 4 {
+			if err = load.Pause(ctx, tick/4); err == nil {
+				isDue, err = q.needsHold(l.Kind)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !isDue {
+			ready = append(ready, l)
+		}
+	}
+	return ready, nil
+}
 
 // Explain adds the pause of its lane to a waiting entry.
 func (q *Queue) Explain(ctx context.Context, e *Entry) error {

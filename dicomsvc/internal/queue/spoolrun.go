@@ -31,9 +31,7 @@ func (r *runner) serveSpool(ctx context.Context, senders []Sender) error {
 
 // drainSpool sends the due entries of one lane. It stops at a destination that cannot be reached.
 func (q *Queue) drainSpool(ctx context.Context, s Sender, waiting []Entry) error {
-	unheld, err := q.needsHold(s.Kind)
-	pause, pauseErr := q.Pause(ctx, waiting[0].Lane)
-	if err = cmp.Or(err, pauseErr); err != nil || unheld || pause.Restored {
+	if pause, err := q.Pause(ctx, waiting[0].Lane); err != nil || pause.Restored {
 		return err
 	}
 	for _, e := range waiting {
