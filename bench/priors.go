@@ -263,6 +263,8 @@ func (s *priors) countTrips(ctx context.Context) error {
 		var first, all [2]float64
 		for i, rtt := range []time.Duration{priorRTT, priorFarRTT} {
 			s.wan.Set(Path{RTT: rtt})
+			// Streams that are under way take a sudden delay for a queue, and slow down.
+			sleepUntil(ctx, time.Now().Add(3*time.Second))
 			source, target := s.take(form), Target{Web: s.target().Web}
 			took, err1 := timed(func() error { return frames(ctx, target, source, 0, 1, 1) })
 			rest, err2 := timed(func() error { return frames(ctx, target, source, 1, s.slices, 5) })
@@ -315,14 +317,31 @@ func (s *priors) timeCare(ctx context.Context) error {
 	return nil
 }
 
+// rebuilt counts the shards that the first node has made again.
+func (s *priors) rebuilt(ctx context.Context) int {
+	m, _ := scrape(ctx, s.target().Metrics[0]) // without it, the case gets no comparison
+	mended, _ := m.sum("osteon_scrub_mended_shards_total")
+	made, _ := m.sum("osteon_repair_made_shards_total")
+	return int(mended + made)
+}
+
 // startBeside starts the other work of a case. stop reports whether that has lasted until then.
 func (s *priors) startBeside(ctx context.Context, c careCase) (stop func() (bool, error), err error) {
 	if c.beside == besideRepair {
+		before := s.rebuilt(ctx)
 		for _, file := range s.spare {
 			err = errors.Join(err, os.Remove(file))
 		}
-		stop = func() (bool, error) { return repairing.Met(ctx, s.play), nil }
-		return stop, cmp.Or(err, s.ring.run(ctx, nil, "scrub", "now", "--wait"))
+		stop = func() (bool, error) {
+			back := s.rebuilt(ctx) - before
+			s.wan.Set(Path{})
+			isDone := func() bool { return s.rebuilt(ctx)-before >= len(s.spare) }
+			return back < len(s.spare), await(ctx, ringWait, "the rebuilt shards", isDone)
+		}
+		if err = cmp.Or(err, s.ring.run(ctx, nil, "scrub", "now")); err != nil {
+			return nil, err
+		}
+		return stop, await(ctx, ringWait, "the first rebuilt shard", func() bool { return s.rebuilt(ctx) > before })
 	}
 	bulk, cancel := context.WithCancel(ctx)
 	ended, research := make(chan error, careReaders), Target{DIMSE: s.target().DIMSE, AET: s.target().AET, CallingAE: fmt.Sprint("RESEARCH", c.rate)}
