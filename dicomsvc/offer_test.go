@@ -38,6 +38,29 @@ func TestOffersGatherWhileInstancesArrive(t *testing.T) {
 	})
 }
 
+// One entry adds the image, one begins the seal and marks the study as stable, and one ends the seal.
+func TestALoneImageTakesThreeEntries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSolo(t)
+		s.close()
+		s.seal.Quiet = 5 * time.Second
+		s.open()
+		time.Sleep(time.Minute + 300*time.Millisecond) // between two ticks of the node's jobs
+		before := s.cat.Applied()
+		s.put(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
+		time.Sleep(10 * time.Second)
+		study, err1 := s.cat.Study(t.Context(), "1.2.3")
+		restless, err2 := s.cat.Restless(t.Context())
+		if err1 != nil || err2 != nil || study.Unsealed != 0 || len(restless) != 0 {
+			t.Fatalf("%d images are unsealed, and %d studies not stable: %v, %v", study.Unsealed, len(restless), err1, err2)
+		}
+		if entries := s.cat.Applied() - before; entries != 3 {
+			t.Errorf("the image took %d entries, want 3", entries)
+		}
+	})
+}
+
 func TestPutWaitsForACatalogThatIsBehind(t *testing.T) {
 	t.Parallel()
 	s, stored := newSolo(t), 0

@@ -7,7 +7,7 @@ const (
 	// entry carries what arrived in that time.
 	OfferEvery    = 50 * time.Millisecond
 	OfferItemsMax = 256
-	// offerPauseMax bounds that time in rings of more than three nodes.
+	// offerPauseMax bounds that time in rings of several nodes.
 	offerPauseMax = 150 * time.Millisecond
 	// PartnerOfferAfter is how long the second holder leaves the offer to the receiver.
 	PartnerOfferAfter = 2 * time.Second

@@ -186,7 +186,7 @@ func (q *Queue) offerLoop(ctx context.Context) {
 // offerPause is how long a batch gathers. Every node syncs every entry of the log, so a larger ring
 // makes fewer and larger entries.
 func offerPause(nodes int) time.Duration {
-	return min(max(OfferEvery, OfferEvery*time.Duration(nodes)/3), offerPauseMax)
+	return min(max(OfferEvery, OfferEvery*time.Duration(nodes)), offerPauseMax)
 }
 
 // refusal returns an error while an instance waits that the catalog has refused.

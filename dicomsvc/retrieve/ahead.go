@@ -34,7 +34,7 @@ func (o *Object) Fetch() error {
 // aheads counts the loops over Ahead, which share the memory of the process.
 var aheads atomic.Int32
 
-// Ahead yields what ready returns for each of items, in their order. While one is used the next are made ready, each in a goroutine of its own.
+// Ahead yields what ready returns for each of items, in their order. While one is used the next are made ready, side by side.
 // What is not yielded any more goes to drop. All that Ahead began has ended when the loop over it has. ctx ends the loop early.
 func Ahead[I, O any](ctx context.Context, items iter.Seq[I], ready func(context.Context, I) O, drop func(O)) iter.Seq[O] {
 	return func(yield func(O) bool) {
@@ -51,9 +51,20 @@ func AheadBy[I, O any](ctx context.Context, depth int, items iter.Seq[I], ready 
 		waiting := make(chan chan O, depth-1)
 		go func() { // ends with items or with ctx; the loop waits for it
 			defer close(waiting)
+			idle := make(chan func()) // a used goroutine has its stack, which is costly to grow
+			defer close(idle)
 			for item := range items {
 				one := make(chan O, 1)
-				go func() { one <- ready(ctx, item) }() // whoever has one waits for it
+				work := func() { one <- ready(ctx, item) } // whoever has one waits for it
+				select {
+				case idle <- work:
+				default:
+					go func() { // ends with idle
+						for ; work != nil; work = <-idle {
+							work()
+						}
+					}()
+				}
 				select {
 				case waiting <- one:
 				case <-ctx.Done():

@@ -31,14 +31,15 @@ func newGatherer(do func(context.Context, ...catalog.Command) ([]catalog.Result,
 	return &gatherer{do: do, turn: make(chan struct{}, 1)}
 }
 
-// propose is cluster.View.Propose for a command that is safe to repeat.
-func (g *gatherer) propose(ctx context.Context, c catalog.Command) error {
+// propose is cluster.View.Propose for a command that is safe to repeat. The riders follow it in the
+// same entry, and their results do not count.
+func (g *gatherer) propose(ctx context.Context, c catalog.Command, riders ...catalog.Command) error {
 	g.mu.Lock()
 	if g.open == nil {
 		g.open = &gathering{done: make(chan struct{})}
 	}
 	entry, at := g.open, len(g.open.commands)
-	entry.commands = append(entry.commands, c)
+	entry.commands = append(append(entry.commands, c), riders...)
 	g.mu.Unlock()
 	if at == 0 {
 		g.send(ctx, entry)
@@ -86,10 +87,10 @@ func (s *Sealer) do(ctx context.Context, commands ...catalog.Command) ([]catalog
 	return results, s.cfg.Catalog.WaitApplied(ctx, index)
 }
 
-// propose proposes the beginning or the end of a seal.
-func (t *attempt) propose(ctx context.Context, c catalog.Command) error {
+// propose proposes the beginning or the end of a seal. Only a small seal takes the riders along.
+func (t *attempt) propose(ctx context.Context, c catalog.Command, riders ...catalog.Command) error {
 	if t.small {
-		return t.sealer.gatherer.propose(ctx, c)
+		return t.sealer.gatherer.propose(ctx, c, riders...)
 	}
 	return t.sealer.cfg.Ring.Propose(ctx, c)
 }

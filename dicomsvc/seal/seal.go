@@ -443,7 +443,7 @@ func (t *attempt) begin(ctx context.Context) error {
 	if t.anew != nil {
 		return t.sealer.cfg.Ring.Propose(ctx, catalog.Reseal{SealBegin: begin, Replaces: t.anew.packs})
 	}
-	return t.propose(ctx, begin)
+	return t.propose(ctx, begin, t.sealer.stableNow(t.study)...)
 }
 
 // write streams every version into the pack, and then the manifest.

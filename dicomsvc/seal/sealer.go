@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -95,6 +96,7 @@ type Sealer struct {
 	seats    *semaphore.Weighted // of sealSeats, for the studies that are being encoded
 	urgency  urgency
 	gatherer *gatherer
+	restless atomic.Pointer[map[string]catalog.Restless] // as of the last look of stableLoop
 	encoding encoding
 	pin      pinned
 	weak     weakPacks

@@ -16,6 +16,11 @@ func (s *Sealer) stableLoop(ctx context.Context) {
 		if err != nil {
 			return err
 		}
+		byStudy := make(map[string]catalog.Restless, len(restless))
+		for _, r := range restless {
+			byStudy[r.Study] = r
+		}
+		s.restless.Store(&byStudy)
 		var commands []catalog.Command
 		for _, r := range watch.stable(restless, s.cfg.Now(), s.cfg.Policy.Quiet) {
 			if s.sealsHere(r.Study) && len(commands) < stableAtOnce {
@@ -31,6 +36,17 @@ func (s *Sealer) stableLoop(ctx context.Context) {
 		_, _, err = s.cfg.Catalog.Do(proposing, s.cfg.Ring.AsNode(), commands...)
 		return err
 	}})
+}
+
+// stableNow returns the command that marks a study as stable, if that is due. It saves an entry of
+// the log by travelling with the beginning of the study's seal.
+func (s *Sealer) stableNow(study string) []catalog.Command {
+	if byStudy := s.restless.Load(); byStudy != nil {
+		if r, ok := (*byStudy)[study]; ok && s.cfg.Now().Sub(r.At) >= s.cfg.Policy.Quiet {
+			return []catalog.Command{catalog.StudyStable{Study: study, Since: r.Since}}
+		}
+	}
+	return nil
 }
 
 // stableWatch is since when, by this node's clock, each restless study has got nothing.
