@@ -158,10 +158,11 @@ var rooms = map[string]int{
 	"erasure":      4,
 	"raft/catalog": 4,
 
-	"raft/studyindex": 2,
-	"erasure/memo":    0,
-	"erasure/dense":   2,
-	"erasure/flow":    2,
+	"raft/studyindex":       2,
+	"raft/internal/linkage": 2,
+	"erasure/memo":          0,
+	"erasure/dense":         2,
+	"erasure/flow":          2,
 
 	"erasure/internal/shelf": 1,
 
@@ -253,7 +254,8 @@ var gates = map[string][]string{
 	"go.yaml.in/yaml/v3":                      {"cmd/osteon", "cmd/osteon/devring", "node/config"},
 	"github.com/HdrHistogram/hdrhistogram-go": {"bench"},
 	"github.com/hashicorp/go-hclog":           {"raft/ring"},
-	"golang.org/x/text/encoding":              {"dicomsvc/dicom", "dicomsvc/hl7"},
+	"golang.org/x/text/encoding":              {"dicomsvc/dicom", "dicomsvc/hl7", "raft/internal/linkage"},
+	"github.com/mozillazg/go-unidecode":       {"raft/internal/linkage"},
 	"github.com/cockroachdb/pebble/v2/vfs":    nil, // the file system seam: anywhere
 	"github.com/cockroachdb/pebble/v2/bloom":  {"raft/catalog", "raft/ring", "raft/local"},
 }

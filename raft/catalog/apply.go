@@ -31,6 +31,7 @@ func (c *Catalog) Apply(entries []ring.Entry) [][]byte {
 	applied := c.Applied()
 	s := newState(db, c.uids, c.tables)
 	defer s.close()
+	s.followsLog = true
 	if s.now, err = readTime(db); err != nil {
 		c.stop(err)
 		return stopped(results)
@@ -88,7 +89,7 @@ func (s *state) applyEntry(data []byte) ([]byte, error) {
 	if err := s.advanceTime(batch.Time); err != nil {
 		return nil, err
 	}
-	s.by = batch.By
+	s.by, s.verdicts = batch.By, nil
 	results := make([]Result, 0, len(batch.Commands))
 	for _, c := range batch.Commands {
 		r, err := s.apply(c)

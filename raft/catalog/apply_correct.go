@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-func (s *state) rulings() rulings { return rulings{get: s.get} }
+func (s *state) rulings() rulings { return rulings{get: s.get, people: s} }
 
 // corrected reports whether anything was ever corrected: most catalogs need not look further.
 func (s *state) corrected() (bool, error) {

@@ -3,6 +3,7 @@ package catalog
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,26 +78,74 @@ func (s *state) screen(study *studyRow) error {
 	if err != nil {
 		return s.fault(err)
 	}
-	if c.Moved() || !c.Doubt.At.IsZero() || len(c.own.names) == 0 { // a backup has decided
+	if c.Moved() || !c.Doubt.At.IsZero() { // a backup has decided
 		return nil
 	}
 	patient, err := s.patient(c.Patient)
 	if err != nil {
 		return err
 	}
+	judge := s.contradictsInEdition6
+	if s.hasVerdicts() {
+		judge = s.isUnproven
+	}
+	doubted, err := judge(c, patient, study.versions == 0)
+	if doubted {
+		s.putDoubt(Doubt{Study: study.uid, Kind: QCIdentity, Of: c.Patient})
+	}
+	return err
+}
+
+// isUnproven reports whether a study conflicts with the accepted studies of its patient, or would be
+// renamed although it is not the same person's.
+func (s *state) isUnproven(c Claim, patient *patientRow, _ bool) (bool, error) {
+	isRenamed, hasStudies := c.Own != c.Filed || c.Named != c.Patient, patient != nil && patient.studies > 0
+	if !isRenamed && (!hasStudies || TraitsOf(patient.set) == c.Own) {
+		return false, nil
+	}
+	if s.namesNobody(c.Named.ID) {
+		return isRenamed, nil
+	}
+	var others []Claim
+	var err error
+	if hasStudies && patient.studies > comparedMax {
+		others = []Claim{{Named: c.Named, filed: likenessOf(patient.names, patient.set)}}
+	} else if others, err = s.acceptedClaims(c.Patient); err != nil {
+		return false, err
+	}
+	var found [relations]bool
+	isFirst := true
+	for _, other := range others {
+		found[s.relate(c.own, other.filed)], isFirst = true, isFirst && other.Named != c.Named
+	}
+	// A sender who has not heard of a correction describes the patient as the earlier studies did.
+	cameAlike := func(other Claim) bool {
+		return other.Named == c.Named && (other.Own == c.Own || !found[inConflict]) &&
+			s.relate(likeness{stated: c.Exam()}, likeness{stated: other.Exam()}) == onePerson
+	}
+	switch {
+	case found[onePerson] && !found[inConflict], isFirst && c.ByPerson, slices.ContainsFunc(others, cameAlike):
+		return false, nil
+	case found[inConflict] || !isRenamed:
+		return found[inConflict], nil
+	}
+	r := s.relate(c.own, c.filed)
+	isAwaited := isFirst && r == identified && s.now.Sub(c.corrected) <= identifiedFor
+	return !isAwaited && (r != onePerson || len(others) > 0), nil
+}
+
+func (s *state) contradictsInEdition6(c Claim, patient *patientRow, isNew bool) (bool, error) {
+	if len(c.own.names) == 0 {
+		return false, nil
+	}
 	doubted := c.own.contradicts(c.filed)
 	if patient != nil && patient.studies > 0 {
 		doubted = doubted || c.own.contradicts(likenessOf(patient.names, patient.set))
 	}
 	if (doubted || !c.own.alike(c.filed)) && (patient == nil || patient.studies <= comparedMax) {
-		if doubted, err = s.contradictsOthers(c, study.versions == 0); err != nil {
-			return err
-		}
+		return s.contradictsOthers(c, isNew)
 	}
-	if doubted {
-		s.putDoubt(Doubt{Study: study.uid, Kind: QCIdentity, Of: c.Patient})
-	}
-	return nil
+	return doubted, nil
 }
 
 // screenUnmerged doubts the studies that describe the survivor of a merge, if its undoing would give
@@ -114,6 +163,10 @@ func (s *state) screenUnmerged(merge *CorrectionRecord, studies []*studyRow) err
 		survivor := likenessOf(study.names, study.patientSet)
 		isRenamed := c.own.alike(survivor) && !c.own.alike(c.filed)
 		wasCleared := reopens && s.mayFollow(c.Doubt.At, merge.At) && !c.own.contradicts(survivor)
+		if s.hasVerdicts() { // the background check ends a needless doubt
+			isRenamed = c.Own == survivor.stated.Traits && c.Own != c.Filed
+			wasCleared = s.mayFollow(c.Doubt.At, merge.At) || s.mayFollow(c.First, merge.At) && c.Own != c.Filed && c.Named == c.Patient
+		}
 		if c.Patient != study.patient && c.Doubt.Kind == 0 && (isRenamed || wasCleared) {
 			s.putDoubt(Doubt{Study: study.uid, Move: c.Doubt.Move, Kind: QCIdentity, Of: c.Patient})
 		}
@@ -121,13 +174,9 @@ func (s *state) screenUnmerged(merge *CorrectionRecord, studies []*studyRow) err
 	return firstError(err1, err2)
 }
 
-// contradictsOthers compares a study with the accepted studies of its patient.
-func (s *state) contradictsOthers(c Claim, isNew bool) (bool, error) {
-	keys, err := s.keysWith(appendKeyString(keyOf(tableByPatientID), clip(c.Patient.ID, maxIndexBytes)))
-	contradicts, comparable := c.own.contradicts(c.filed), !c.ByPerson
-	// A message that changed only the name says nothing of the birth date. If no study is left to compare
-	// with, a wholly other name is therefore enough.
-	unvouched := isNew && c.Named == c.Patient && c.own.unrelated(c.filed)
+// acceptedClaims returns the claims of a patient's served studies that are not doubted.
+func (s *state) acceptedClaims(patient PatientKey) (claims []Claim, _ error) {
+	keys, err := s.keysWith(appendKeyString(keyOf(tableByPatientID), clip(patient.ID, maxIndexBytes)))
 	for _, key := range keys {
 		uid, _ := keyStringAt([]byte(key), 1)
 		_, held := s.studies[uid]
@@ -136,19 +185,30 @@ func (s *state) contradictsOthers(c Claim, isNew bool) (bool, error) {
 			delete(s.studies, uid) // it does not change
 		}
 		if study == nil || err != nil {
-			return false, err
+			return nil, err
 		}
-		other, err := s.rulings().claim(study)
+		c, err := s.rulings().claim(study)
 		if err != nil {
-			return false, s.fault(err)
+			return nil, s.fault(err)
 		}
-		if other.Patient != c.Patient || other.Doubt.Kind != 0 || study.instances == 0 {
-			continue
+		if c.Patient == patient && c.Doubt.Kind == 0 && study.instances > 0 {
+			claims = append(claims, c)
 		}
+	}
+	return claims, err
+}
+
+// contradictsOthers compares a study with the accepted studies of its patient, in edition 6.
+func (s *state) contradictsOthers(c Claim, isNew bool) (bool, error) {
+	others, err := s.acceptedClaims(c.Patient)
+	contradicts, comparable := c.own.contradicts(c.filed), !c.ByPerson
+	// A message that changed only the name says nothing of the birth date. If no study is left to compare
+	// with, a wholly other name is therefore enough.
+	unvouched := isNew && c.Named == c.Patient && c.own.unrelated(c.filed) && len(others) == 0
+	for _, other := range others {
 		if c.own.alike(other.filed) || other.Named == c.Named && c.own.alike(other.own) {
 			return false, nil
 		}
-		unvouched = false
 		// A person who merged or corrected an ID has vouched for its first study.
 		contradicts, comparable = contradicts || c.own.contradicts(other.filed), comparable || other.Named == c.Named
 	}
@@ -182,7 +242,7 @@ func (s *state) noteMisfit(study *studyRow, it *AddItem) (m misfit, err error) {
 		return 0, nil
 	}
 	named, shown := likenessOf(it.names, it.PatientAttributes), likenessOf(study.names, study.patientSet)
-	if able, err := s.reached(EditionIdentity); !able || err != nil || named.alike(shown) {
+	if able, err := s.reached(EditionIdentity); !able || err != nil || s.relate(named, shown) == onePerson {
 		return 0, err
 	}
 	was, _, err := s.rulings().received(study, true)
@@ -191,7 +251,7 @@ func (s *state) noteMisfit(study *studyRow, it *AddItem) (m misfit, err error) {
 	}
 	same, err := s.samePatient(study, it.PatientKey)
 	switch key := it.PatientKey; {
-	case named.alike(likenessOf(was.names, was.patientSet)):
+	case s.relate(named, likenessOf(was.names, was.patientSet)) == onePerson:
 		// An order stays open when its study is moved away, and its real patient may be scanned under it.
 		if !refers(it.SOPClassUID) && anotherExam(was.set, it.StudyAttributes) {
 			moves, failed := s.rulings().moves(study.uid)
@@ -201,7 +261,7 @@ func (s *state) noteMisfit(study *studyRow, it *AddItem) (m misfit, err error) {
 		}
 	case !same && key.ID != "" && study.patient.ID != "" && !SameID(key, study.patient) && !SameID(key, was.patient):
 		m = misfitBoth
-	case named.contradicts(shown):
+	case s.relate(named, shown) == inConflict:
 		m = misfitName
 	}
 	if m != 0 {

@@ -236,7 +236,14 @@ func (c *Catalog) Do(ctx context.Context, p Principal, cmds ...Command) (results
 	}
 	results = make([]Result, len(cmds))
 	for _, part := range split(cmds) {
+		judged, err := c.judge(part.commands)
+		if err != nil {
+			return nil, index, err
+		}
 		batch := Batch{By: p, Commands: part.commands}
+		if len(judged) > 0 {
+			batch.Commands = append([]Command{judged}, part.commands...)
+		}
 		if c.cfg.Now != nil {
 			batch.Time = c.cfg.Now()
 		}
@@ -252,6 +259,9 @@ func (c *Catalog) Do(ctx context.Context, p Principal, cmds ...Command) (results
 		got, err := DecodeResults(encoded)
 		if err != nil {
 			return nil, index, err
+		}
+		if len(judged) > 0 && len(got) > 1 {
+			got = got[1:]
 		}
 		if err := part.merge(results, got); err != nil {
 			return nil, index, err
@@ -291,7 +301,8 @@ func split(cmds []Command) []*part {
 	var parts []*part
 	current := &part{}
 	put := func(c Command, of, items, bytes int) {
-		full := current.items+items > MaxBatchItems || current.bytes+bytes > MaxBatchBytes || len(current.commands) == maxCommands
+		full := current.items+items > MaxBatchItems || current.bytes+bytes > MaxBatchBytes || len(current.commands) == maxCommands-1 // one is for the verdicts
+
 		if full && len(current.commands) > 0 {
 			parts = append(parts, current)
 			current = &part{}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"osteon/dicomsvc/dicom"
 )
 
 // A Claim is what a study says about its patient, and what corrections make of that.
@@ -20,12 +22,18 @@ type Claim struct {
 	// ByPerson is set if a person has merged or corrected the ID that the study came with.
 	ByPerson bool
 	First    time.Time
+	// Date is the Study Date that the study came with.
+	Date string
 
 	own, filed likeness
+	corrected  time.Time // when the last correction that counts for Filed was made
 }
 
 // Moved reports whether a person has given the study to its patient.
 func (c Claim) Moved() bool { return c.Doubt.Move != [16]byte{} }
+
+// Exam returns the description that the study came with, and its date.
+func (c Claim) Exam() Exam { return Exam{c.Own, c.Date} }
 
 func (c rulings) claim(study *studyRow) (Claim, error) {
 	was, _, err1 := c.received(study, true)
@@ -40,6 +48,7 @@ func (c rulings) claim(study *studyRow) (Claim, error) {
 	a, b := own.applied(was), filed.applied(was)
 	return Claim{
 		Doubt: doubt, First: study.first, ByPerson: filed.byPerson,
+		Date: firstOf(textOf(was.set, dicom.StudyDate)), corrected: filed.at,
 		Named: a.patient, Own: TraitsOf(a.patientSet), own: likenessOf(a.names, a.patientSet),
 		Patient: b.patient, Filed: TraitsOf(b.patientSet), filed: likenessOf(b.names, b.patientSet),
 	}, err

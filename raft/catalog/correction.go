@@ -270,7 +270,8 @@ func appendSeriesTarget(b []byte, s seriesName) []byte {
 
 // rulings reads the corrections in force, in a state or a view.
 type rulings struct {
-	get func(key []byte) ([]byte, error)
+	get    func(key []byte) ([]byte, error)
+	people interface{ relate(a, b likeness) relation }
 	// past, if set, replaces the corrections in force by those of an earlier time.
 	past func(target []byte) ([]*CorrectionRecord, error)
 }

@@ -36,6 +36,8 @@ const (
 
 	// comparedMax bounds the studies of one patient with which a study is compared.
 	comparedMax = 512
+	// identifiedFor is how long after a patient was identified their first study may come under the alias.
+	identifiedFor = 7 * 24 * time.Hour
 )
 
 // A Doubt sets what is doubted about a study. The study need not exist yet.
@@ -243,8 +245,8 @@ func (r *Reader) Checked(ctx context.Context) (c Checked, err error) {
 	return c, err
 }
 
-// doubtsToCarry yields the doubts. It also accepts each study that corrections have changed beyond
-// recognition, because a restored ring gets the studies in any order.
+// doubtsToCarry yields the doubts. It also accepts each study that corrections have changed,
+// because a restored ring gets the studies in any order.
 func (r *Reader) doubtsToCarry(ctx context.Context) iter.Seq2[Command, error] {
 	corrected := append(keyOf(tableOriginal), byte(LevelStudy))
 	accepted := eachRowOf(ctx, r, corrected, after(corrected), func(v *view, key, _ []byte) (Doubt, error) {
@@ -254,7 +256,7 @@ func (r *Reader) doubtsToCarry(ctx context.Context) iter.Seq2[Command, error] {
 			return Doubt{}, err
 		}
 		c, err := v.rulings().claim(study)
-		if !c.Doubt.At.IsZero() || c.Own.Alike(c.Filed) || !c.Own.Known() {
+		if !c.Doubt.At.IsZero() || c.Own == c.Filed && c.Named == c.Patient {
 			return Doubt{}, err
 		}
 		return c.Doubt, err

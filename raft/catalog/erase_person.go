@@ -199,24 +199,31 @@ func (e *erasure) spares(uid string, study *studyRow) (string, error) {
 		}
 		return "", e.entomb(&Removal{Study: uid}, erasedWhy, nil)
 	}
-	row, err := e.get(keyBound(e.r, uid))
-	was := &original{patient: e.r.Patient}
-	if row != nil {
-		was, err = decodeOriginal(row)
-	}
-	if err != nil {
-		return "", e.fault(err)
-	}
-	if row != nil || e.r.OfPerson {
-		if same, err := e.rulings().samePerson(was.patient, likenessOf(was.names, was.patientSet), study); !same || err != nil {
-			return keptChanged, err
-		}
+	if changed, err := e.hasChanged(study); changed || err != nil {
+		return keptChanged, err
 	}
 	doubted, err := e.rulings().doubted(uid)
 	if e.r.OfPerson && (doubted || slices.ContainsFunc(e.strays, func(in stray) bool { return in.StudyInstanceUID == uid })) {
 		return keptDoubted, err
 	}
 	return "", err
+}
+
+// hasChanged reports whether a study has become another person's since the request.
+func (e *erasure) hasChanged(study *studyRow) (bool, error) {
+	row, err := e.get(keyBound(e.r, study.uid))
+	was := &original{patient: e.r.Patient}
+	if row != nil {
+		was, err = decodeOriginal(row)
+	}
+	if err != nil {
+		return false, e.fault(err)
+	}
+	if row == nil && !e.r.OfPerson {
+		return false, nil
+	}
+	same, err := e.rulings().samePerson(was.patient, likenessOf(was.names, was.patientSet), study)
+	return !same, err
 }
 
 // finish deletes the patient's stray instances, and asks the services to remove their records. It is not

@@ -236,8 +236,8 @@ func (s *state) screenMoves(study *studyRow, series *seriesRow, it *AddItem) err
 	}
 	named, unnamed := likenessOf(it.names, it.PatientAttributes), it.PatientKey.ID == ""
 	isOther := func(in *studyRow) bool {
-		shown := likenessOf(in.names, in.patientSet)
-		return named.contradicts(shown) || !named.alike(shown) && (unnamed || it.PatientKey != in.patient)
+		r := s.relate(named, likenessOf(in.names, in.patientSet))
+		return r == inConflict || r != onePerson && (unnamed || it.PatientKey != in.patient)
 	}
 	isUnconfirmed := func(r *CorrectionRecord) bool { return slices.Contains(ids, r.ID) }
 

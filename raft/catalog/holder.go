@@ -55,12 +55,12 @@ func (r *Reader) Holder(ctx context.Context, uid string) (Holder, error) {
 // samePerson reports whether a study belongs to the person who had an ID and a likeness. A new ID
 // counts only if a merge leads to it and the two are alike, or if the person had no name before.
 func (c rulings) samePerson(id PatientKey, was likeness, study *studyRow) (bool, error) {
-	now := likenessOf(study.names, study.patientSet)
+	r := c.people.relate(was, likenessOf(study.names, study.patientSet))
 	if id == study.patient {
-		return !was.contradicts(now), nil
+		return r != inConflict, nil
 	}
 	living, err := c.living(id)
-	return living == study.patient && (len(was.names) == 0 || was.alike(now)), err
+	return living == study.patient && (r == onePerson || r == identified), err
 }
 
 // StillHolds reports whether all that a study shows is still h's. It is true for a study that is gone.
@@ -70,7 +70,7 @@ func (r *Reader) StillHolds(ctx context.Context, uid string, h Holder) (holds bo
 		if holds = true; study == nil || err != nil {
 			return err
 		}
-		if holds, err = v.rulings().samePerson(h.Patient, h.Traits.likeness(), study); !holds || err != nil {
+		if holds, err = v.rulings().samePerson(h.Patient, likeness{stated: Exam{Traits: h.Traits}}, study); !holds || err != nil {
 			return err
 		}
 		moved, err := v.movedInto(uid, "")

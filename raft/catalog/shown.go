@@ -121,7 +121,7 @@ func shownAs(l Located, study string, change *Amendment) Shown {
 	return s
 }
 
-func (v *view) rulings() rulings { return rulings{get: v.get} }
+func (v *view) rulings() rulings { return rulings{get: v.get, people: v} }
 
 // corrected reports whether anything was ever corrected.
 func (v *view) corrected() (bool, error) {

@@ -36,6 +36,9 @@ type state struct {
 	err      error
 
 	isSetBack bool // ring time went back since base
+
+	followsLog bool     // this is Apply, which takes its verdicts from the entry
+	verdicts   verdicts // of that entry, or else those that were asked for
 }
 
 // seriesName names a series: a UID that two studies use is two series.

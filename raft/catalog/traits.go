@@ -7,8 +7,8 @@ import (
 	"osteon/dicomsvc/dicom"
 )
 
-// This file decides whether two descriptions can mean one person. Apply uses these rules, so a
-// change to them needs a new edition.
+// This file holds the rule by which Apply compares people in edition 6. It must never change. From
+// EditionVerdicts on, the log carries the verdicts of a Rule.
 
 // Traits describe a person, in DICOM's notation. Any of them may be empty.
 type Traits struct{ Name, BirthDate, Sex string }
@@ -23,31 +23,12 @@ func TraitsOf(set []byte) Traits {
 	return Traits{textOf(set, dicom.PatientName), textOf(set, dicom.PatientBirthDate), textOf(set, dicom.PatientSex)}
 }
 
-// Contradicts reports whether a and b must be two people: their names differ, and so do their birth
-// dates or their sexes. A placeholder for an unidentified patient contradicts nobody.
-func (a Traits) Contradicts(b Traits) bool {
-	return (a.BirthDate != b.BirthDate || a.Sex != b.Sex) && a.likeness().contradicts(b.likeness())
-}
-
-// Alike reports whether a and b agree, apart from spelling or a new family name. Traits that say too
-// little are neither alike nor contradictory.
-func (a Traits) Alike(b Traits) bool { return a.likeness().alike(b.likeness()) }
-
-// Known reports whether a has a name that is no placeholder.
-func (a Traits) Known() bool { return len(a.likeness().names) > 0 }
-
-func (a Traits) likeness() likeness {
-	var names []string
-	for _, group := range strings.SplitN(firstOf(a.Name), "=", maxNames) {
-		names = append(names, clip(foldName(group), maxIndexBytes))
-	}
-	return newLikeness(names, a.BirthDate, a.Sex)
-}
-
 // A likeness holds traits without their placeholders.
 type likeness struct {
 	names     []personName // one for each script
 	born, sex string
+	// stated is the description as it was given, for a Rule.
+	stated Exam
 }
 
 // A personName holds the folded words of a family name and a given name.
@@ -59,7 +40,10 @@ var unidentified = strings.Fields(`unknown unidentified unk noname anonymous ano
 
 // likenessOf takes names that the proposer has folded, so that Apply needs no Unicode table.
 func likenessOf(names []string, set []byte) likeness {
-	return newLikeness(names, textOf(set, dicom.PatientBirthDate), textOf(set, dicom.PatientSex))
+	t := TraitsOf(set)
+	p := newLikeness(names, t.BirthDate, t.Sex)
+	p.stated.Traits = t
+	return p
 }
 
 func newLikeness(names []string, born, sex string) (p likeness) {

@@ -57,7 +57,8 @@ func (c rulings) ownership(series seriesName, stored, home *studyRow, namedBy fu
 		return nil, err
 	}
 	o := &ownership{rulings: c, namedBy: namedBy, series: series, patient: home.patient, received: was.patient, mixed: mixed}
-	o.changed = (kept || home.uid != stored.uid) && likenessOf(was.names, was.patientSet).contradicts(likenessOf(home.names, home.patientSet))
+	o.changed = (kept || home.uid != stored.uid) &&
+		c.people.relate(likenessOf(was.names, was.patientSet), likenessOf(home.names, home.patientSet)) == inConflict
 	if corrected {
 		if o.doubt, err1 = c.openDoubt(home.uid); err1 != nil {
 			return nil, err1

@@ -378,6 +378,8 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeCompleteCommand(n, d)
 	case numberPutRecord, numberWrapRecord, numberCarryRecord, numberEraseStep, numberUncover:
 		return decodeEnvelopeCommand(n, d)
+	case numberVerdicts:
+		return decodeVerdicts(d)
 	case numberAdoptPack:
 		return decodeAdoptPack(d)
 	case numberDoubt, numberAsk, numberChecked, numberForgetPerson, numberCarryFounder:

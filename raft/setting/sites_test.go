@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 func TestStoredBytesOfTheMajorityAndTheFloor(t *testing.T) {
@@ -32,4 +33,10 @@ func TestStoredBytesOfLimitsAndBulkMarks(t *testing.T) {
 	stores(t, SiteLimits.Key("b"), limit, "site/limit/b", `{"version":1,"rate":2500000,"hours":"07:00-19:00"}`)
 	stores(t, BulkAEs.Key("RESEARCH"), true, "bulk/ae/RESEARCH", "\x01")
 	stores(t, BulkTokens.Key("export"), true, "bulk/token/export", "\x01")
+}
+
+func TestStoredBytesOfPlaceholders(t *testing.T) {
+	list := catalog.Placeholders{Version: 1, Names: []string{"ER^*"}, BirthDates: []string{"0701"}}
+	stores(t, Placeholders, list, "identity/placeholders", `{"version":1,"names":["ER^*"],"birth_dates":["0701"]}`)
+	stores(t, IdentityRule, 1, "identity/rule", "1")
 }

@@ -1,4 +1,4 @@
-package likeness_test
+package linkage_test
 
 import (
 	"math/rand/v2"

@@ -1,0 +1,11 @@
+package setting
+
+import "osteon/raft/catalog"
+
+// These settings need catalog.EditionVerdicts.
+var (
+	// Placeholders holds the names and birth dates that the hospital gives to unidentified patients.
+	Placeholders = Key[catalog.Placeholders]{catalog.SettingPlaceholders, record[catalog.Placeholders]()}
+	// IdentityRule is the version of the rule for which the ring has begun to check all studies.
+	IdentityRule = Key[int]{"identity/rule", record[int]()}
+)
