@@ -21,11 +21,11 @@ type importCmd struct {
 	Study   *string  `help:"Add documents to this study, and file DICOM files under its patient." placeholder:"UID"`
 	Order   *string  `help:"File everything under the worklist order with this accession number." placeholder:"NUMBER"`
 
-	SamePerson bool `help:"Confirm that DICOM files with different names or birth dates all belong to the chosen patient."`
+	SamePerson bool `help:"Confirm that the DICOM files belong to the chosen patient, even if they describe another person."`
 }
 
 func (c importCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	cfg := upload.Config{Client: client, DryRun: c.DryRun, Open: os.Open, Progress: g.stderr, OnePerson: !c.SamePerson}
+	cfg := upload.Config{Client: client, DryRun: c.DryRun, Open: os.Open, Progress: g.stderr, OnePerson: !c.SamePerson, SamePerson: c.SamePerson}
 	cfg.NewScratch = func() *importer.Scratch { return importer.NewScratch(vfs.Default, os.TempDir(), rand.Reader) }
 	for to, flag := range map[*string]*string{&cfg.To.Patient: c.Patient, &cfg.To.Study: c.Study, &cfg.To.Order: c.Order} {
 		if flag == nil {

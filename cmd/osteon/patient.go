@@ -14,15 +14,16 @@ import (
 )
 
 type patientCmd struct {
-	List    patientListCmd    `cmd:"" help:"List patients, or find them by name or ID."`
-	Show    patientShowCmd    `cmd:"" help:"Show a patient's studies, corrections and links."`
-	Merge   patientMergeCmd   `cmd:"" help:"Merge a patient into another, including studies that arrive later. The originals are kept."`
-	Unmerge patientUnmergeCmd `cmd:"" help:"Undo the merge of a patient."`
-	Link    patientLinkCmd    `cmd:"" help:"Link two identities of one person, such as the IDs of two hospitals. Both stay as they are."`
-	Unlink  patientUnlinkCmd  `cmd:"" help:"Separate two linked identities."`
-	Correct patientCorrectCmd `cmd:"" help:"Correct attributes of a patient. The originals are kept."`
-	Erase   patientEraseCmd   `cmd:"" help:"Request the erasure of all studies of a patient. Two approvers must approve."`
-	Warm    patientWarmCmd    `cmd:"" help:"Cache a patient's studies at a site, so that the site can read them without the others."`
+	List         patientListCmd    `cmd:"" help:"List patients, or find them by name or ID."`
+	Show         patientShowCmd    `cmd:"" help:"Show a patient's studies, corrections and links."`
+	Merge        patientMergeCmd   `cmd:"" help:"Merge a patient into another, including studies that arrive later. The originals are kept."`
+	Unmerge      patientUnmergeCmd `cmd:"" help:"Undo the merge of a patient."`
+	Link         patientLinkCmd    `cmd:"" help:"Link two identities of one person, such as the IDs of two hospitals. Both stay as they are."`
+	Unlink       patientUnlinkCmd  `cmd:"" help:"Separate two linked identities."`
+	Placeholders placeholdersCmd   `cmd:"" help:"Show or set the names and birth dates that your hospitals give to unidentified patients."`
+	Correct      patientCorrectCmd `cmd:"" help:"Correct attributes of a patient. The originals are kept."`
+	Erase        patientEraseCmd   `cmd:"" help:"Request the erasure of all studies of a patient. Two approvers must approve."`
+	Warm         patientWarmCmd    `cmd:"" help:"Cache a patient's studies at a site, so that the site can read them without the others."`
 }
 
 type patientListCmd struct{ patientFilterFlags }

@@ -112,6 +112,9 @@ func printStudyQuestion(w io.Writer, q admin.Question) {
 		against, column = "the patient of its order", "ORDER"
 	}
 	fmt.Fprintf(w, "%s: the study contradicts %s\nstudy     %s\n", q.ID, against, q.Study)
+	if q.Why != "" {
+		fmt.Fprintln(w, "evidence ", q.Why)
+	}
 	printDifferences(w, q, "THIS STUDY", column)
 	printConsequences(w, q.Consequences)
 	printAnswer(w, q, "keep", "the study belongs to the patient who has its ID, and takes their name")

@@ -47,21 +47,21 @@ func (c comparison) ofMove(ctx context.Context, v identity.Verdict) ([]Differenc
 	if identities := c.service.cfg.Identities; identities != nil {
 		if accepted, err := identities.Traits(ctx, kept.PatientKey); err != nil {
 			return nil, err
-		} else if accepted.Known() {
+		} else if identities.Rule().Knows(accepted) {
 			kept.Traits = accepted
 		}
 	}
-	return moveDifferences(v, kept, others, func(who person) (person, error) { return c.withinLimits(ctx, v.Claim, who) })
+	return moveDifferences(catalog.RuleOf(c.service.catalog), v, kept, others, func(who person) (person, error) { return c.withinLimits(ctx, v.Claim, who) })
 }
 
 // moveDifferences adds the people of a verdict to others, if they differ from kept. It compares
 // before it masks, because two masked people look alike.
-func moveDifferences(v identity.Verdict, kept person, others []person, mask func(person) (person, error)) ([]Difference, error) {
-	if own := (person{v.Claim.Named, v.Claim.Own}); own.Contradicts(kept.Traits) {
+func moveDifferences(rule catalog.Rule, v identity.Verdict, kept person, others []person, mask func(person) (person, error)) ([]Difference, error) {
+	if own := (person{v.Claim.Named, v.Claim.Own}); rule.Conflict(own.Traits, kept.Traits) {
 		own.Name += " (in the study)"
 		others = append(others, own)
 	}
-	if v.Traits.Known() && (v.Patient != kept.PatientKey || !v.Traits.Alike(kept.Traits)) {
+	if rule.Knows(v.Traits) && (v.Patient != kept.PatientKey || !rule.Same(v.Traits, kept.Traits)) {
 		against, err := mask(person{v.Patient, v.Traits})
 		if err != nil {
 			return nil, err

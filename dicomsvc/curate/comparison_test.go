@@ -16,7 +16,7 @@ func TestAMoveQuestionListsEachMaskedPerson(t *testing.T) {
 		"masked (in other records)": {Patient: boris.PatientKey, Traits: boris.Traits},
 		"BETA^BORIS (in the study)": {Claim: catalog.Claim{Named: boris.PatientKey, Own: boris.Traits}},
 	} {
-		got, err := moveDifferences(v, anna, nil, mask)
+		got, err := moveDifferences(catalog.Rule{}, v, anna, nil, mask)
 		if err != nil || got[0] != (Difference{"PatientName", "masked", want}) {
 			t.Errorf("got %+v, %v; want %q", got, err, want)
 		}

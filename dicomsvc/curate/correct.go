@@ -164,8 +164,8 @@ func decisionError(err error) error {
 
 // complete fills in what a decision leaves to the archive.
 func (s *Service) complete(ctx context.Context, d *Decision) (err error) {
-	if (d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient) && d.Patient.ID == "" {
-		return fmt.Errorf("%w: studies without a Patient ID belong to different people; give each study its patient with osteon study move", status.ErrMalformed)
+	if (d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient) && catalog.PlaceholderID(d.Patient.ID) {
+		return fmt.Errorf("%w: studies without a Patient ID, or with a placeholder for one, belong to different people; give each study its patient with osteon study move", status.ErrMalformed)
 	}
 	d.To = catalog.PatientKey{ID: parse.Trim(d.To.ID), Issuer: parse.Trim(d.To.Issuer)}
 	if d.Values, err = cleanValues(d.Values, s.cfg.Now()); err != nil {

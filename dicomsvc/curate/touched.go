@@ -102,8 +102,10 @@ func (s *Service) consequences(ctx context.Context, d *Decision, e CorrectionEff
 	traits := func(p PatientSummary) catalog.Traits {
 		return catalog.Traits{Name: p.Name, BirthDate: p.BirthDate, Sex: p.Sex}
 	}
-	if d.Kind == catalog.MergePatient && traits(e.Patient).Contradicts(traits(*e.To)) {
-		c.Warnings = append(c.Warnings, "The two patients look like different people.")
+	if d.Kind == catalog.MergePatient {
+		if two := catalog.RuleOf(s.catalog).Compare(traits(e.Patient), traits(*e.To)); two.Conflicts {
+			c.Warnings = append(c.Warnings, "The two patients look like different people. "+two.Why())
+		}
 	}
 	return c, errors.Join(err1, err2, err3)
 }

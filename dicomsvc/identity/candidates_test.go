@@ -109,14 +109,14 @@ func TestMarkedDuplicatesEqualAScanOfAllPatients(t *testing.T) {
 			default:
 				c.index()
 			}
-			var want []string
-			shared, err := c.s.scan(ctx)
-			c.must(nil, err)
-			for traits, keys := range shared {
-				want = append(want, c.ids(c.s.undecidedPairs(ctx, traits, keys))...)
-			}
-			slices.Sort(want)
 			for _, when := range []string{"before", "after"} {
+				var want []string
+				shared, err := c.s.scan(ctx)
+				c.must(nil, err)
+				for traits, keys := range shared {
+					want = append(want, c.ids(c.s.undecidedPairs(ctx, traits, keys))...)
+				}
+				slices.Sort(want)
 				if open = c.ids(c.s.Doubts(ctx, curator)); !slices.Equal(open, want) {
 					t.Fatalf("seed %d, step %d, %s the check: got %v, want %v", seed, step, when, open, want)
 				}

@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // This file turns contradictions into questions. It follows the change feed, and looks at all studies
@@ -71,6 +72,11 @@ func (s *Service) check(ctx context.Context, owner bool) error {
 	if err != nil {
 		return err
 	}
+	if owner {
+		if saved, err = s.walkForNewRule(ctx, saved); err != nil {
+			return err
+		}
+	}
 	now := saved
 	position, _, err := job.Follow(ctx, s.cfg.Catalog.Reader, max(c.position.Load(), saved.Change), job.Follower{
 		Page: func(changes []catalog.ChangeEntry) error { return s.checkChanges(ctx, changes) },
@@ -89,6 +95,19 @@ func (s *Service) check(ctx context.Context, owner bool) error {
 		return nil
 	}
 	return errors.Join(err, s.propose(ctx, now))
+}
+
+// walkForNewRule begins a walk if an earlier rule has judged the stored studies.
+func (s *Service) walkForNewRule(ctx context.Context, saved catalog.Checked) (catalog.Checked, error) {
+	was, err := setting.IdentityRule.Get(s.cfg.Catalog)
+	if err != nil && !status.IsNotFound(err) {
+		return saved, err
+	}
+	if was >= ruleVersion || !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+		return saved, nil
+	}
+	saved.Walk, saved.Study = catalog.WalkAfterUpgrade, ""
+	return saved, s.propose(ctx, setting.IdentityRule.Put(ruleVersion), saved)
 }
 
 func (s *Service) propose(ctx context.Context, commands ...catalog.Command) error {
@@ -136,7 +155,7 @@ func (s *Service) Screen(ctx context.Context, study string) ([]Verdict, error) {
 		}
 		var commands []catalog.Command
 		for _, v := range list {
-			if d := v.Claim.Doubt; d.Kind != v.Kind {
+			if d := v.Claim.Doubt; d.Kind != v.Kind || v.isVouched && d.At.IsZero() {
 				commands = append(commands, catalog.Doubt{Study: d.Study, Move: d.Move, Kind: v.Kind, Of: v.Claim.Patient})
 			}
 		}
@@ -149,6 +168,29 @@ func (s *Service) Screen(ctx context.Context, study string) ([]Verdict, error) {
 			return nil, job.ErrNoQuorum
 		}
 	}
+}
+
+// Identified accepts the studies of a patient that still wait for a name, because a sender is about to
+// give one. If some study is in question, the ID may have been used twice. It then accepts none, and
+// returns false.
+func (s *Service) Identified(ctx context.Context, key catalog.PatientKey) (bool, error) {
+	claims, err := s.cfg.Catalog.Claims(ctx, key)
+	rule := s.Rule()
+	isWaiting := func(c catalog.Claim) bool { return c.Doubt.Kind == 0 && rule.IsProvisional(c.Filed) }
+	i := slices.IndexFunc(claims, isWaiting)
+	if i < 0 || err != nil || !s.cfg.Catalog.Reached(catalog.EditionIdentity) {
+		return true, err
+	}
+	list, err := s.Screen(ctx, claims[i].Doubt.Study)
+	var commands []catalog.Command
+	for _, v := range list {
+		if d := v.Claim.Doubt; v.Kind != 0 && rule.IsProvisional(v.Claim.Own) {
+			return false, err
+		} else if v.Kind == 0 && d.At.IsZero() && isWaiting(v.Claim) {
+			commands = append(commands, catalog.Doubt{Study: d.Study, Move: d.Move})
+		}
+	}
+	return true, errors.Join(err, s.propose(ctx, commands...))
 }
 
 // askAboutStrays asks about the instances that belonged to a study only under a correction since undone.
@@ -204,16 +246,35 @@ func (s *Service) walk(ctx context.Context, at *catalog.Checked) error {
 	return err
 }
 
-// doubtRenamed doubts a study that messages or ID tables turned into another person's in edition 5.
+// doubtRenamed doubts the studies that messages or ID tables renamed under an earlier rule, although
+// they are not the same person's. It takes a whole patient, so that no such study vouches for another.
 func (s *Service) doubtRenamed(ctx context.Context, study string) error {
-	c, err := s.cfg.Catalog.Claim(ctx, study)
-	if status.IsNotFound(err) {
+	own, err := s.cfg.Catalog.Claim(ctx, study)
+	if status.IsNotFound(err) || err == nil && own.Own == own.Filed {
 		return nil
-	}
-	if err != nil || c.ByPerson || c.Moved() || !c.Doubt.At.IsZero() || !c.Own.Contradicts(c.Filed) {
+	} else if err != nil {
 		return err
 	}
-	return s.propose(ctx, catalog.Doubt{Study: study, Kind: catalog.QCIdentity, Of: c.Patient})
+	claims, err := s.cfg.Catalog.Claims(ctx, own.Patient)
+	slices.SortFunc(claims, func(a, b catalog.Claim) int { return a.First.Compare(b.First) })
+	rule := s.Rule()
+	var commands []catalog.Command
+	var accepted []catalog.Claim
+	for _, c := range claims {
+		if c.Doubt.Kind != 0 {
+			continue
+		}
+		// Only the first patient under an ID can have waited for a name.
+		earlier := slices.DeleteFunc(slices.Clone(accepted), func(other catalog.Claim) bool { return other.Named != c.Named })
+		isAlike := func(other catalog.Claim) bool { return rule.CompareExams(c.Exam(), other.Exam()).IsSame() }
+		if c.ByPerson || c.Moved() || rule.Same(c.Own, c.Filed) ||
+			rule.Identifies(c.Own, c.Filed) && (len(earlier) == 0 || slices.ContainsFunc(earlier, isAlike)) {
+			accepted = append(accepted, c)
+		} else {
+			commands = append(commands, catalog.Doubt{Study: c.Doubt.Study, Kind: catalog.QCIdentity, Of: c.Patient})
+		}
+	}
+	return errors.Join(err, s.propose(ctx, commands...))
 }
 
 // checkLinks cuts the links by which messages have joined a patient to another person, and asks. It
@@ -275,12 +336,13 @@ func (s *Service) strangers(ctx context.Context, one, other []catalog.PatientKey
 			return d, false, err
 		}
 	}
+	rule := s.Rule()
 	unproven := implied && !slices.ContainsFunc(one, func(a catalog.PatientKey) bool {
-		return slices.ContainsFunc(other, func(b catalog.PatientKey) bool { return known[a].Alike(known[b]) })
+		return slices.ContainsFunc(other, func(b catalog.PatientKey) bool { return rule.Knows(known[a]) && rule.Same(known[a], known[b]) })
 	})
 	for _, a := range one {
 		if i := slices.IndexFunc(other, func(b catalog.PatientKey) bool {
-			return known[a].Contradicts(known[b]) || unproven && known[a].Known() && known[b].Known()
+			return rule.Conflict(known[a], known[b]) || unproven && rule.Knows(known[a]) && rule.Knows(known[b])
 		}); i >= 0 {
 			why := fmt.Sprintf("Messages link %s and %s, who are known as different people. They are not linked.", text(a), text(other[i]))
 			return Doubt{Kind: TwoPatients, Patients: []catalog.PatientKey{a, other[i]}, Why: why}, true, nil

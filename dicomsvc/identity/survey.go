@@ -31,7 +31,7 @@ func (s *Survey) Questioned(ctx context.Context, r *catalog.Reader, study string
 			s.verdicts[v.Claim.Doubt.Study] = v
 		}
 		v = list[0]
-	} else if v.Kind == 0 && v.Claim.Patient.ID != "" { // it may not have been compared with its order
+	} else if v.Kind == 0 && !catalog.PlaceholderID(v.Claim.Patient.ID) { // it may not have been compared with its order
 		err = s.service.judgeByOrder(ctx, r, &v)
 	}
 	if v.Kind != v.Claim.Doubt.Kind {

@@ -31,22 +31,36 @@ func (s *Service) registered(ctx context.Context, c *catalog.Reader, key catalog
 	return catalog.Traits{}, nil
 }
 
+// Rule returns the ring's rule for "the same person".
+func (s *Service) Rule() catalog.Rule { return catalog.RuleOf(s.cfg.Catalog) }
+
 // Traits returns who a patient is known to be, by the registry and the studies that are not doubted.
-// It checks no permission.
+// That may be a placeholder. It checks no permission.
 func (s *Service) Traits(ctx context.Context, key catalog.PatientKey) (catalog.Traits, error) {
 	t, err1 := s.registered(ctx, s.cfg.Catalog.Reader, key)
 	claims, err2 := s.cfg.Catalog.Claims(ctx, key)
 	slices.SortFunc(claims, bySeniority)
+	rule := s.Rule()
 	for _, c := range claims {
 		switch {
-		case c.Doubt.Kind != 0 || !c.Filed.Known() || c.Filed.Contradicts(t):
-		case !t.Known():
+		case c.Doubt.Kind != 0 || c.Filed == t:
+		case t == catalog.Traits{}, rule.IsProvisional(t) && rule.Knows(c.Filed) && !rule.Conflict(t, c.Filed):
 			t = c.Filed
 		default:
-			t.BirthDate, t.Sex = cmp.Or(t.BirthDate, c.Filed.BirthDate), cmp.Or(t.Sex, c.Filed.Sex)
+			t = completedBy(rule, t, c.Filed)
 		}
 	}
 	return t, errors.Join(err1, err2)
+}
+
+// completedBy gives t the birth date and the sex of a study, if t lacks them and is then the same person.
+// A registry need not repeat them when it changes a name.
+func completedBy(rule catalog.Rule, t, study catalog.Traits) catalog.Traits {
+	whole := catalog.Traits{Name: t.Name, BirthDate: cmp.Or(t.BirthDate, study.BirthDate), Sex: cmp.Or(t.Sex, study.Sex)}
+	if whole == t || t.Name == "" || !rule.Same(whole, study) {
+		return t
+	}
+	return whole
 }
 
 // bySeniority puts first the study that has the best claim to an ID.
@@ -71,47 +85,21 @@ type Verdict struct {
 	// Patient and Traits describe the person whom it contradicts, as far as they are still known.
 	Patient catalog.PatientKey
 	Traits  catalog.Traits
-}
+	// Why gives the evidence in words.
+	Why string
 
-// witnesses hold what is accepted about one patient. The first is the word of the registry.
-type witnesses []catalog.Traits
-
-// hear returns a witness who contradicts t, unless an earlier one or another study agrees with t.
-func (w witnesses) hear(t catalog.Traits) (against catalog.Traits, agreed bool) {
-	i := slices.IndexFunc(w, t.Contradicts)
-	if agreed = i != 0 && slices.ContainsFunc(w, t.Alike); i >= 0 && !agreed {
-		against = w[i]
-	}
-	return against, agreed
-}
-
-// judge decides on a claim. A doubt ends only on evidence, because what it contradicted may just be
-// missing, as during a restore.
-func (w witnesses) judge(c catalog.Claim) Verdict {
-	v := Verdict{Claim: c, Patient: c.Patient}
-	if v.Traits, _ = w.hear(c.Filed); c.Doubt.Kind != 0 {
-		against, agreed := w.hear(c.Own)
-		if c.Own.Contradicts(c.Filed) {
-			against = cmp.Or(against, c.Filed)
-		}
-		v.Traits = cmp.Or(v.Traits, against)
-		if !agreed && c.Doubt.Kind == catalog.QCIdentity && c.Doubt.Of == c.Patient {
-			v.Kind = catalog.QCIdentity
-		}
-	}
-	if v.Traits.Known() {
-		v.Kind = catalog.QCIdentity
-	}
-	return v
+	// isOpen is set if nothing speaks against the patient, so that an order can vouch for the study.
+	isOpen, isVouched bool
 }
 
 // verdicts judges a study and the other studies of its patient. The first verdict is that on the study.
 func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (list []Verdict, err error) {
 	own, err := r.Claim(ctx, uid)
-	if err != nil || own.Patient.ID == "" || plant.Is(plant.ContradictionIgnored) {
+	if err != nil || catalog.PlaceholderID(own.Patient.ID) || plant.Is(plant.ContradictionIgnored) {
 		v := Verdict{Claim: own}
-		if own.Doubt.Kind == catalog.QCMove {
-			v.Kind = catalog.QCMove
+		// A merge or a correction of a placeholder ID, from an earlier release, must not reach the study.
+		if own.Doubt.Kind == catalog.QCMove || own.Own != own.Filed {
+			v.Kind = own.Doubt.Kind
 		}
 		return []Verdict{v}, err
 	}
@@ -120,7 +108,11 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 	err = errors.Join(err1, err2)
 	claims = append(slices.DeleteFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Study == uid }), own)
 	slices.SortFunc(claims, bySeniority)
-	accepted := witnesses{registered}
+	rule := s.Rule()
+	if claims[0].Doubt.Kind == 0 {
+		registered = completedBy(rule, registered, claims[0].Filed)
+	}
+	accepted := newWitnesses(rule, registered)
 	for i := 0; i < len(claims) && err == nil; i++ {
 		c := claims[i]
 		if c.Doubt.Kind != 0 { // a doubt follows its patient through merges, but not past an undone one
@@ -131,14 +123,14 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 		v := accepted.judge(c)
 		if c.Doubt.Rewound() {
 			v.Kind = c.Doubt.Kind
-		} else if err = judgeHalfRenamed(ctx, r, &v, registered); err == nil && (c.Doubt.Study == uid || c.Doubt.Kind != 0 || v.Kind != 0) {
+		} else if c.Doubt.Study == uid || c.Doubt.Kind != 0 || v.Kind != 0 {
 			err = s.judgeByOrder(ctx, r, &v)
 		}
 		if c.Doubt.Kind == catalog.QCMove { // only a person ends it
 			v.Kind = catalog.QCMove
 		}
-		if v.Kind == 0 && len(accepted) < witnessesMax && !slices.Contains(accepted[1:], c.Filed) {
-			accepted = append(accepted, c.Filed)
+		if v.Kind == 0 {
+			accepted.add(c)
 		}
 		if list = append(list, v); c.Doubt.Study == uid {
 			list[0], list[i] = list[i], list[0]
@@ -147,21 +139,8 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 	return list, err
 }
 
-// judgeHalfRenamed doubts a study that contradicts the registry, if older corrections hide that by
-// giving it a part of the patient's traits.
-func judgeHalfRenamed(ctx context.Context, r *catalog.Reader, v *Verdict, registered catalog.Traits) error {
-	c := v.Claim
-	if v.Kind != 0 || c.Moved() || !c.Doubt.At.IsZero() || c.Named != c.Patient || !c.Own.Contradicts(registered) || c.Filed.Alike(registered) {
-		return nil
-	}
-	made, err := r.PatientCorrections(ctx, c.Patient)
-	if len(made) > 0 && made[len(made)-1].At.Before(c.First) {
-		v.Kind, v.Traits = catalog.QCIdentity, registered
-	}
-	return err
-}
-
-// judgeByOrder doubts a study if each worklist entry with its UID is for another person.
+// judgeByOrder doubts a study if each worklist entry with its UID is for another person. An entry
+// for its own patient vouches for a study that only says too little.
 func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdict) error {
 	c, doubted := v.Claim, *v
 	if c.Moved() {
@@ -183,10 +162,14 @@ func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdic
 		ordered := catalog.TraitsIn(entry)
 		ids, err := s.Linked(ctx, named)
 		sameID := named.ID == "" || catalog.SameID(named, c.Named) || slices.Contains(ids, c.Patient)
-		if err != nil || !ordered.Known() || sameID && !(ordered.Contradicts(c.Own) && ordered.Contradicts(c.Filed)) {
+		rule := s.Rule()
+		if err != nil || !rule.Knows(ordered) || sameID && !(rule.Conflict(ordered, c.Own) && rule.Conflict(ordered, c.Filed)) {
+			if v.isOpen && named.ID != "" && sameID && c.Named == c.Patient {
+				*v = Verdict{Claim: c, Patient: c.Patient, isVouched: true}
+			}
 			return err
 		}
-		doubted = Verdict{c, catalog.QCOrder, ids[0], ordered}
+		doubted = Verdict{Claim: c, Kind: catalog.QCOrder, Patient: ids[0], Traits: ordered, Why: rule.Compare(c.Own, ordered).Why()}
 	}
 	*v = doubted
 	return nil

@@ -30,9 +30,9 @@ type Choice struct {
 
 // choose returns the identity that a file gets. It refuses the file of another person, which the
 // change would disguise.
-func (c Choice) choose(named Identity) (Identity, error) {
-	isRenumbered := c.As.ID != "" && named.Alike(c.Listed.Traits) && named.BirthDate == c.Listed.BirthDate
-	if named.Contradicts(c.Listed.Traits) || named.ID != c.Listed.ID && !isRenumbered {
+func (c Choice) choose(rule catalog.Rule, named Identity) (Identity, error) {
+	isRenumbered := c.As.ID != "" && rule.Same(named.Traits, c.Listed.Traits) && named.BirthDate == c.Listed.BirthDate
+	if rule.Conflict(named.Traits, c.Listed.Traits) || named.ID != c.Listed.ID && !isRenumbered {
 		return named, exchange.ErrOtherPatient
 	}
 	return Identity{c.As.PatientKey, cmp.Or(c.As.Traits, named.Traits)}, nil
@@ -43,7 +43,9 @@ func (c Choice) choose(named Identity) (Identity, error) {
 func (s *Service) PutAs(ctx context.Context, req ingest.PutRequest, c Choice) (ingest.PutResult, error) {
 	o := new(object)
 	defer o.close()
-	req, err := s.rewrite(o, req, s.cfg.Now(), c.choose)
+	req, err := s.rewrite(o, req, s.cfg.Now(), func(named Identity) (Identity, error) {
+		return c.choose(catalog.RuleOf(s.cfg.Catalog), named)
+	})
 	if err != nil {
 		return ingest.PutResult{}, err
 	}

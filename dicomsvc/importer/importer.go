@@ -70,6 +70,8 @@ type Request struct {
 	To Address
 	// SkipDocuments passes over documents, because the file comes from a disc with images.
 	SkipDocuments bool
+	// SamePerson confirms that the DICOM files belong to To, even if they describe another person.
+	SamePerson bool
 }
 
 // Import stores a file, or the files in an archive, and reports each of them. A bad file is a
@@ -96,6 +98,8 @@ type run struct {
 	chosen, studies         map[string]bool
 	check                   func() error // nil except for Accept
 	locals                  sync.Map     // the results of localTraits
+	isConfirmed             bool         // see Request.SamePerson
+	confirmed               sync.Map     // the UIDs of the studies for which the audit log has that
 	// fault is the first failure of a temporary file.
 	fault atomic.Pointer[error]
 
@@ -120,7 +124,7 @@ func (s *Service) start(ctx context.Context, r *run, req Request) (err error) {
 	if err := s.cfg.Guard.Authorize(ctx, r.who, access.Store); err != nil {
 		return err
 	}
-	if req.To != (Address{}) {
+	if r.isConfirmed = req.SamePerson; req.To != (Address{}) {
 		if r.target, err = s.Resolve(ctx, r.who, req.To); err != nil {
 			return err
 		}

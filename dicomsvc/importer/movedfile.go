@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
 )
 
 // Claim is an ingest.FetchClaim. It reads only the local catalog, so only a refusal waits for the ring.
@@ -60,12 +61,12 @@ func (s *Moves) refile(ctx context.Context, m move, instance string, req ingest.
 	if len(stored) > 0 { // it comes again with the rest of its series, and must get the same bytes
 		at = stored[0].Instance.ReceivedAt
 	}
-	o := new(object)
+	o, rule := new(object), catalog.RuleOf(s.files.cfg.Catalog)
 	req, err = s.files.rewrite(o, req, at, func(named Identity) (Identity, error) {
-		if !isFetched && named.PatientKey == m.As.PatientKey && m.As.Name != "" && !named.Contradicts(m.As.Traits) {
+		if !isFetched && named.PatientKey == m.As.PatientKey && m.As.Name != "" && !rule.Conflict(named.Traits, m.As.Traits) {
 			return named, nil
 		}
-		return m.choose(named)
+		return m.choose(rule, named)
 	})
 	req.Body = objectBody{req.Body, o}
 	if errors.Is(err, exchange.ErrOtherPatient) {

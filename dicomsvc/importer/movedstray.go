@@ -68,19 +68,21 @@ func (s *Moves) hasAnothersID(ctx context.Context, named Identity) (bool, error)
 		return false, err
 	}
 	ours, err := s.traits(ctx, key)
-	return ours.Known() && !ours.Alike(named.Traits), err
+	rule := catalog.RuleOf(s.files.cfg.Catalog)
+	return rule.Knows(ours) && !rule.Same(ours, named.Traits), err
 }
 
 // isWelcome reports whether a file names the patient of its stored study, or a fetch without a Choice
 // has asked for it. Another node may have recorded either a moment ago.
 func (s *Moves) isWelcome(ctx context.Context, req ingest.PutRequest, header *dicom.Dataset) (bool, error) {
 	named, study := identityOf(header, req.Issuer), header.String(dicom.StudyInstanceUID)
+	rule := catalog.RuleOf(s.files.cfg.Catalog)
 	look := func() (bool, error) {
 		switch claim, err := s.files.cfg.Catalog.Claim(ctx, study); {
 		case status.IsNotFound(err):
 		case err != nil:
 			return false, err
-		case named.fits(claim.Named, claim.Own), named.fits(claim.Patient, claim.Filed):
+		case named.fits(rule, claim.Named, claim.Own), named.fits(rule, claim.Patient, claim.Filed):
 			return true, nil
 		}
 		return s.isTraced(ctx, wantedClue(study))
@@ -91,8 +93,8 @@ func (s *Moves) isWelcome(ctx context.Context, req ingest.PutRequest, header *di
 	return look()
 }
 
-func (id Identity) fits(key catalog.PatientKey, traits catalog.Traits) bool {
-	return id.PatientKey == key && !id.Contradicts(traits)
+func (id Identity) fits(rule catalog.Rule, key catalog.PatientKey, traits catalog.Traits) bool {
+	return id.PatientKey == key && !rule.Conflict(id.Traits, traits)
 }
 
 // identityOf returns whom a header names. issuer applies if the header has none.

@@ -108,7 +108,7 @@ func (r *run) localTraits(ctx context.Context, key catalog.PatientKey) (catalog.
 func (r *run) dropStrangersID(ctx context.Context, key catalog.PatientKey, result *Result) error {
 	key.Issuer = cmp.Or(key.Issuer, r.cfg.Issuer)
 	local, err := r.localTraits(ctx, key)
-	if local.Contradicts(result.traits()) {
+	if catalog.RuleOf(r.cfg.Catalog).Conflict(local, result.traits()) {
 		result.Patient = ""
 	}
 	return err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
@@ -198,41 +197,4 @@ func (r *run) lookUp(ctx context.Context, study, instance string) (h holding, er
 		}
 	}
 	return h, nil
-}
-
-// checkPatient refuses to split a study between two patients. It warns if the birth date shows that
-// the file is about to go to another person.
-func (r *run) checkPatient(ctx context.Context, header *dicom.Dataset, held holding) (warning string, err error) {
-	born := header.String(dicom.PatientBirthDate)
-	differs := func(other string) bool { return born != "" && other != "" && born != other }
-	if t := r.target; t != nil {
-		switch {
-		case t.key.ID == "":
-			return "", errors.New("the named study has no patient ID to file this study under; name a patient")
-		case held.study != nil && held.study.PatientKey != t.key && r.isOutside:
-			return "", errTakenUID
-		case held.study != nil && held.study.PatientKey != t.key:
-			return "", errors.New("the archive has this study under another patient; move it with osteon study move")
-		case differs(t.BirthDate):
-			return "the birth date in the file differs from that of the chosen patient", nil
-		}
-		return "", nil
-	}
-	key := patientOf(header)
-	if key.ID == "" || held.study != nil || !r.cfg.Guard.PermitsAll(r.who, access.Query) {
-		return "", nil
-	}
-	key.Issuer = cmp.Or(key.Issuer, r.cfg.Issuer)
-	_, attributes, err := r.cfg.Catalog.Patient(ctx, key)
-	if status.IsNotFound(err) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	local, err := dicom.Decode(attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
-	if err != nil || !differs(local.String(dicom.PatientBirthDate)) {
-		return "", err
-	}
-	return "a patient in the archive has the same ID and another birth date", nil
 }

@@ -60,12 +60,12 @@ func (r *run) isAnothers(ctx context.Context, study string, held holding, id str
 		return false, nil // the stored image came under this ID too, as it does before a move
 	}
 	// An import for a patient has replaced the file's traits, and an erasure must miss no copy.
-	needsProof := r.target != nil || r.subjectsOnly
+	rule, needsProof := catalog.RuleOf(r.cfg.Catalog), r.target != nil || r.subjectsOnly
 	return !slices.ContainsFunc([]catalog.Traits{claim.Own, claim.Filed}, func(local catalog.Traits) bool {
 		if needsProof {
-			return !local.Contradicts(own)
+			return !rule.Conflict(local, own)
 		}
-		return local == own || local.Alike(own)
+		return rule.Same(local, own)
 	}), nil
 }
 

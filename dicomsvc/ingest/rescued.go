@@ -88,7 +88,7 @@ func (s *Service) redeem(ctx context.Context, req PutRequest, v *voucher.Voucher
 		return false, nil
 	}
 	study, _, err := s.cfg.Catalog.StudyAsStored(ctx, in.StudyInstanceUID)
-	if err == nil && study.PatientKey.ID == in.PatientKey.ID && !catalog.TraitsOf(study.PatientAttributes).Contradicts(catalog.TraitsOf(in.PatientAttributes)) {
+	if err == nil && study.PatientKey.ID == in.PatientKey.ID && !catalog.RuleOf(s.cfg.Catalog).Conflict(catalog.TraitsOf(study.PatientAttributes), catalog.TraitsOf(in.PatientAttributes)) {
 		in.PatientKey = study.PatientKey
 		return strings.HasPrefix(in.PatientKey.Issuer, unknownIssuer), nil
 	}
@@ -125,12 +125,14 @@ func (s *Service) fitsPatient(ctx context.Context, in *catalog.Instance) (bool, 
 	survivor, err1 := s.cfg.Catalog.Survivor(ctx, in.PatientKey)
 	claims, err2 := s.cfg.Catalog.Claims(ctx, survivor)
 	traits, alone := catalog.TraitsOf(in.PatientAttributes), true
-	agree := func(t catalog.Traits) bool { return t.BirthDate != "" && traits.BirthDate != "" && traits.Alike(t) }
+	agree := func(t catalog.Traits) bool {
+		return t.BirthDate != "" && traits.BirthDate != "" && catalog.RuleOf(s.cfg.Catalog).Same(traits, t)
+	}
 	for _, c := range claims {
 		if agree(c.Own) || agree(c.Filed) {
 			return true, nil
 		}
-		if c.Named != in.PatientKey && !traits.Contradicts(c.Filed) {
+		if c.Named != in.PatientKey && !catalog.RuleOf(s.cfg.Catalog).Conflict(traits, c.Filed) {
 			continue
 		}
 		alone = false
@@ -139,7 +141,7 @@ func (s *Service) fitsPatient(ctx context.Context, in *catalog.Instance) (bool, 
 			return false, err
 		}
 		for o := range origins {
-			if o.CallingAE == in.CallingAE && o.ReceivedBy == in.ReceivedBy && !traits.Contradicts(c.Own) {
+			if o.CallingAE == in.CallingAE && o.ReceivedBy == in.ReceivedBy && !catalog.RuleOf(s.cfg.Catalog).Conflict(traits, c.Own) {
 				return true, nil
 			}
 		}

@@ -21,7 +21,7 @@ func Identify(ctx context.Context, r *catalog.Reader, record ledger.Study) (*cat
 		return nil, err
 	}
 	study, err := r.Identify(ctx, listed)
-	if err != nil || study.Doubted || study.Patient.ID == "" {
+	if err != nil || study.Doubted || catalog.PlaceholderID(study.Patient.ID) {
 		return study, err
 	}
 	if study.Doubted, err = contradictsRegistry(ctx, r, record, study); !study.Doubted || err != nil {
@@ -40,7 +40,7 @@ func contradictsRegistry(ctx context.Context, r *catalog.Reader, record ledger.S
 	if err != nil {
 		return false, err
 	}
-	if !stated.Known() {
+	if !catalog.RuleOf(r).Knows(stated) {
 		return contradictsListed(ctx, r, record, study.Patient)
 	}
 	search, err := catalog.NewAbsentSearch(catalog.Query{Level: catalog.LevelPatient})
@@ -48,7 +48,7 @@ func contradictsRegistry(ctx context.Context, r *catalog.Reader, record ledger.S
 		return false, err
 	}
 	shown, err := search.Match(study)
-	return shown != nil && catalog.TraitsIn(shown.Attributes).Contradicts(stated), err
+	return shown != nil && catalog.RuleOf(r).Conflict(catalog.TraitsIn(shown.Attributes), stated), err
 }
 
 // contradictsListed compares a study with the other uncopied ones under its ID. Until the patient has a
@@ -59,7 +59,7 @@ func contradictsListed(ctx context.Context, r *catalog.Reader, record ledger.Stu
 		if compared++; err != nil || compared > comparedMax {
 			return false, err
 		}
-		if other.Patient == record.Patient && own.Contradicts(catalog.TraitsOf(other.Attributes)) {
+		if other.Patient == record.Patient && catalog.RuleOf(r).Conflict(own, catalog.TraitsOf(other.Attributes)) {
 			stored, err := r.Claims(ctx, patient)
 			return len(stored) == 0, err
 		}

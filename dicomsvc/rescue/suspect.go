@@ -28,17 +28,20 @@ func newSuspects() suspects {
 	return suspects{map[[2]string]person{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}, newRenamings()}
 }
 
+// rule knows no placeholders of the hospital, because a rescue may have no catalog.
+var rule catalog.Rule
+
 // A person is the patient whom an instance or a correction names.
 type person struct {
 	key catalog.PatientKey // an instance may name no issuer
 	catalog.Traits
 }
 
-func (p person) resembles(q person) bool { return p.Traits == q.Traits || p.Alike(q.Traits) }
+func (p person) resembles(q person) bool { return rule.Same(p.Traits, q.Traits) }
 
 // differs reports whether p and q seem to be two people.
 func (p person) differs(q person) bool {
-	return p.Contradicts(q.Traits) || p.key.ID != q.key.ID && p.key.ID != "" && q.key.ID != "" && !p.resembles(q)
+	return rule.Conflict(p.Traits, q.Traits) || p.key.ID != q.key.ID && p.key.ID != "" && q.key.ID != "" && !p.resembles(q)
 }
 
 // note lists a study under CheckPatient, and under PatientConflicts too if conflict is set.
@@ -95,7 +98,7 @@ func (s suspects) compare(study, shownIn string, change *catalog.Amendment, name
 	// Without NewPatient, shown has only the traits that were corrected.
 	shown := person{trimmed(change.PatientKey), catalog.TraitsOf(change.PatientAttributes)}
 	renames := change.NewPatient || len(change.PatientAttributes) > 0
-	losesIdentity := func(p person) bool { return renames && p.Known() && !p.resembles(shown) }
+	losesIdentity := func(p person) bool { return renames && rule.Knows(p.Traits) && !p.resembles(shown) }
 	switch sameID := named.key.ID == shown.key.ID; {
 	case change.NewPatient && sameID && named.resembles(shown): // its sender knew of the correction
 		return
@@ -103,7 +106,7 @@ func (s suspects) compare(study, shownIn string, change *catalog.Amendment, name
 		s.note(shownIn, losesIdentity(named) && named.differs(shown))
 	case change.NewPatient && !named.resembles(shown): // a correct merge or move looks like this too
 		s.note(shownIn, false)
-		if named.Known() && named.differs(shown) {
+		if rule.Knows(named.Traits) && named.differs(shown) {
 			s.renamed.add(renaming{study, shownIn, named.key, shown.key}, arrived)
 		}
 	}
@@ -112,7 +115,7 @@ func (s suspects) compare(study, shownIn string, change *catalog.Amendment, name
 	if named.differs(first) {
 		s.note(shownIn, losesIdentity(named) || losesIdentity(first))
 	}
-	if !first.Known() {
+	if !rule.Knows(first.Traits) {
 		s.first[key] = named
 	}
 }

@@ -246,6 +246,7 @@ func (h *hospital) image(study string, edits ...func(*dicom.Dataset)) []byte {
 		set.SetStrings(dicom.SeriesInstanceUID, study+".1")
 		set.SetStrings(dicom.SOPInstanceUID, study+".1.1")
 		set.SetStrings(dicom.PatientID, outsider)
+		set.SetStrings(dicom.PatientName, patient+"^X")
 		for _, edit := range edits {
 			edit(set)
 		}

@@ -51,6 +51,8 @@ type Acceptance struct {
 	Studies []string `json:"studies,omitzero"`
 	// Documents names the optional files of the preview that are imported too.
 	Documents []string `json:"documents,omitempty"`
+	// SamePerson confirms that the studies are the chosen patient's, even if they describe another person.
+	SamePerson bool `json:"same_person,omitempty"`
 }
 
 var (
@@ -215,7 +217,7 @@ func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to
 				return err
 			}
 			studies = slices.DeleteFunc(studies, func(uid string) bool { return u.isErased(uid) || toErase[uid] })
-			req.To = to
+			req.To, req.SamePerson = to, a.SamePerson
 			left := 0
 			err = s.importer.Accept(leased, call.Who, req, studies, a.Documents, check, func(r importer.Result) {
 				if r = u.hideErased(r); r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting {
@@ -237,20 +239,29 @@ func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to
 	})
 }
 
+// descriptionsMax bounds the ways in which one upload can describe one person.
+const descriptionsMax = 16
+
 // studiesOfOnePatient returns an upload's studies, except for erased ones. It returns errSeveral if
-// their files differ in ID, name or birth date.
+// their files are not all the same person's.
 func (s *Uploads) studiesOfOnePatient(ctx context.Context, u *upload) ([]string, error) {
 	req, err := s.request(ctx, u)
 	if err != nil {
 		return nil, err
 	}
-	people, studies := map[[3]string]bool{}, map[string]bool{}
+	rule, studies, isSeveral := catalog.RuleOf(s.cfg.Catalog), map[string]bool{}, false
+	var people []catalog.Traits
 	err = s.importer.Inspect(ctx, req, func(r importer.Result) {
-		if r.Study != "" && !u.isErased(r.Study) && len(people) < 2 {
-			people[[3]string{r.Patient, r.PatientName, r.BirthDate}], studies[r.Study] = true, true
+		if r.Study == "" || u.isErased(r.Study) || isSeveral {
+			return
+		}
+		own := catalog.Traits{Name: r.PatientName, BirthDate: r.BirthDate, Sex: r.Sex}
+		if studies[r.Study] = true; !slices.Contains(people, own) {
+			isSeveral = len(people) == descriptionsMax || slices.ContainsFunc(people, func(other catalog.Traits) bool { return !rule.Same(own, other) })
+			people = append(people, own)
 		}
 	})
-	if len(people) > 1 {
+	if isSeveral {
 		return nil, errSeveral
 	}
 	return slices.AppendSeq([]string{}, maps.Keys(studies)), err // nil would choose all

@@ -157,7 +157,8 @@ func traitsIn(values map[dicom.Tag]string) catalog.Traits {
 // The ID may be mistyped, and renaming would hide that. The patient's studies tell who they were
 // before a correction or a merge.
 func (r resolver) otherPerson(ctx context.Context, p *patient, stated, present catalog.Traits) (bool, error) {
-	if stated == present || !stated.Contradicts(present) {
+	rule := catalog.RuleOf(r.svc.cfg.Catalog)
+	if !rule.Conflict(stated, present) {
 		return false, nil
 	}
 	claims, err := r.svc.cfg.Catalog.Claims(ctx, p.now)
@@ -171,16 +172,16 @@ func (r resolver) otherPerson(ctx context.Context, p *patient, stated, present c
 			if err != nil {
 				return false, fmt.Errorf("%w: %w", status.ErrResources, err)
 			}
-			if other = former.Contradicts(stated); former.Alike(stated) {
+			if other = rule.Conflict(former, stated); former.Name != "" && rule.Same(former, stated) {
 				return false, nil
 			}
 		}
 	}
 	for _, c := range claims {
-		if c.Doubt.Kind != 0 || c.Named != p.named || !c.Own.Known() {
+		if c.Doubt.Kind != 0 || c.Named != p.named || !rule.Knows(c.Own) {
 			continue
 		}
-		if other = c.Own.Contradicts(stated); !other {
+		if other = rule.Conflict(c.Own, stated); !other {
 			break
 		}
 	}

@@ -39,11 +39,16 @@ type ImportFile struct {
 	Size          int64
 	To            ImportAddress
 	SkipDocuments bool
+	// SamePerson confirms that the file belongs to To, even if it describes another person.
+	SamePerson bool
 }
 
 func (f ImportFile) query() url.Values {
 	query := f.To.query()
 	query.Set("name", f.Name)
+	if f.SamePerson {
+		query.Set("same_person", "true")
+	}
 	if f.SkipDocuments {
 		query.Set("documents", "skip")
 	}
@@ -54,6 +59,12 @@ func (f ImportFile) query() url.Values {
 func (a importClient) ImportTarget(ctx context.Context, to ImportAddress) (s importer.Subject, err error) {
 	err = a.call(ctx, "GET", "/v1/import/target?"+to.query().Encode(), nil, &s)
 	return s, err
+}
+
+// CompareImport says of each subject whether it is the patient that an address names.
+func (a importClient) CompareImport(ctx context.Context, to ImportAddress, subjects []importer.Subject) (list []importer.Likeness, err error) {
+	err = a.call(ctx, "POST", "/v1/import/compare?"+to.query().Encode(), subjects, &list)
+	return list, err
 }
 
 // Import stores a file, and reports it or each file in it. A bad file is a result and no error.

@@ -84,6 +84,8 @@ type Question struct {
 	Series         string    `json:"series"`
 	ServedStudy    string    `json:"servedStudy,omitempty"`
 	At             time.Time `json:"at"`
+	// Why gives the evidence on a study's patient in words. Like Differences, a list omits it.
+	Why string `json:"why,omitempty"`
 	// Differences are in the answer about one question.
 	Differences []curate.Difference `json:"differences,omitempty"`
 	// Consequences come with Differences if an answer can change the patient of a study.

@@ -142,7 +142,13 @@ func doubtID(c call) (id string, ok bool) {
 func (h *identityAPI) showQuestion(c call) (Question, error) {
 	id, ok := doubtID(c)
 	if !ok {
-		return h.fix.showQuestion(c)
+		q, err := h.fix.showQuestion(c)
+		if err == nil && q.SOPInstanceUID == "" {
+			var v identity.Verdict
+			v, err = h.identities.Verdict(c.ctx, h.member.Catalog().Reader, q.Study)
+			q.Why = v.Why
+		}
+		return q, err
 	}
 	d, err := h.identities.Doubt(c.ctx, c.by, id)
 	return doubtQuestion(d), err
@@ -185,6 +191,24 @@ func (h *identityAPI) discard(c call) (Question, error) {
 		return Question{}, err
 	}
 	return Question{}, fmt.Errorf("%w: this question has no image to discard; close it with osteon qc resolve %s keep", config.ErrUsage, id)
+}
+
+func (h *identityAPI) placeholders(c call) (catalog.Placeholders, error) {
+	return h.identities.Placeholders(c.ctx, c.by)
+}
+
+func (h *identityAPI) setPlaceholders(c call, list catalog.Placeholders) (catalog.Placeholders, error) {
+	return h.identities.SetPlaceholders(c.ctx, c.by, list)
+}
+
+// Placeholders returns the ring's own names and birth dates for unidentified patients.
+func (a curationClient) Placeholders(ctx context.Context) (p catalog.Placeholders, err error) {
+	return p, a.call(ctx, "GET", "/v1/patient/placeholders", nil, &p)
+}
+
+// SetPlaceholders replaces them. Errors: ErrUsage, ErrRing.
+func (a curationClient) SetPlaceholders(ctx context.Context, typed catalog.Placeholders) (p catalog.Placeholders, err error) {
+	return p, a.call(ctx, "PUT", "/v1/patient/placeholders", typed, &p)
 }
 
 // LinkPatients records that two identities are one person. Errors: ErrUsage, ErrRing.

@@ -47,6 +47,17 @@ func (h *importAPI) target(c call) (importer.Subject, error) {
 	return target.Subject, nil
 }
 
+// comparedBytesMax bounds a request to compare, which then has room for thousands of people.
+const comparedBytesMax = 1 << 20
+
+func (h *importAPI) compare(c call, subjects []importer.Subject) ([]importer.Likeness, error) {
+	address, err := importAddress(c)
+	if err != nil {
+		return nil, err
+	}
+	return h.importer.Compare(c.ctx, c.by, address, subjects)
+}
+
 func (h *importAPI) store() Handler {
 	return h.receiving((*importer.Service).Import)
 }
@@ -66,7 +77,7 @@ func (h *importAPI) receiving(do func(*importer.Service, context.Context, catalo
 			}
 			return do(h.importer, c.ctx, c.by, req, reportTo(w))
 		},
-	}.withQuery(addressQuery...).withQuery("name", "documents").withinLimits()
+	}.withQuery(addressQuery...).withQuery("name", "documents", "same_person").withinLimits()
 }
 
 // reportTo returns a function that sends each result at once.
@@ -87,6 +98,9 @@ func importRequest(c call) (req importer.Request, err error) {
 	}
 	if req.SkipDocuments = c.query.Has("documents"); req.SkipDocuments && c.query.Get("documents") != "skip" {
 		return req, fmt.Errorf("%w: documents must be skip, or be left out", config.ErrUsage)
+	}
+	if req.SamePerson = c.query.Has("same_person"); req.SamePerson && c.query.Get("same_person") != "true" {
+		return req, fmt.Errorf("%w: same_person must be true, or be left out", config.ErrUsage)
 	}
 	req.To, err = importAddress(c)
 	return req, err

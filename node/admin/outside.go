@@ -73,7 +73,10 @@ func (s outsideStudy) traits() catalog.Traits {
 	return catalog.Traits{Name: s.PatientName, BirthDate: s.BirthDate, Sex: s.Sex}
 }
 
-func isSamePerson(a, b catalog.Traits) bool { return a.Alike(b) && a.BirthDate == b.BirthDate }
+// isSamePerson is for two archives, whose equal IDs prove nothing.
+func isSamePerson(rule catalog.Rule, a, b catalog.Traits) bool {
+	return rule.Knows(a) && rule.Same(a, b) && a.BirthDate == b.BirthDate
+}
 
 func (h *exchangeAPI) archives(call) ([]outsideArchive, error) {
 	list := []outsideArchive{}
@@ -203,7 +206,7 @@ func (h *exchangeAPI) filedUnder(ctx context.Context, s outsideStudy) (*ourPatie
 		return nil, err
 	}
 	key, t := stored.PatientKey, catalog.TraitsOf(stored.PatientAttributes)
-	alike := t == s.traits() || isSamePerson(t, s.traits())
+	alike := t == s.traits() || isSamePerson(h.identities.Rule(), t, s.traits())
 	return &ourPatient{patientText(key), t.Name, t.BirthDate, t.Sex, alike, key, key}, nil
 }
 
@@ -222,5 +225,5 @@ func (h *exchangeAPI) ourPatient(ctx context.Context, asked catalog.PatientKey, 
 		return nil, err
 	}
 	t = cmp.Or(t, catalog.TraitsOf(attributes))
-	return &ourPatient{patientText(key), t.Name, t.BirthDate, t.Sex, isSamePerson(t, theirs), key, asked}, nil
+	return &ourPatient{patientText(key), t.Name, t.BirthDate, t.Sex, isSamePerson(h.identities.Rule(), t, theirs), key, asked}, nil
 }

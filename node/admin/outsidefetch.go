@@ -36,6 +36,8 @@ type outsideFetch struct {
 	Patient string `json:"patient,omitempty"`
 	// Apart files the study under a patient of its own.
 	Apart bool `json:"apart,omitempty"`
+	// SamePerson confirms that the study is Patient's, although it describes another person.
+	SamePerson bool `json:"same_person,omitempty"`
 }
 
 // An outsideLine reports progress. The last line has End or Error.
@@ -137,7 +139,7 @@ func (h *exchangeAPI) checkFiled(ctx context.Context, f filing, by string) error
 			return err
 		}
 		chosen := cmp.Or(f.as.Traits, f.study.traits())
-		if claim.Named.ID != f.study.PatientID && stored.PatientKey != f.patient || claim.Own.Contradicts(chosen) {
+		if claim.Named.ID != f.study.PatientID && stored.PatientKey != f.patient || h.identities.Rule().Conflict(claim.Own, chosen) {
 			return errMislisted
 		}
 	}
@@ -192,6 +194,13 @@ func (h *exchangeAPI) patientFor(c call, req outsideFetch, s outsideStudy) (key 
 	}
 	if err == nil && s.Filed != nil && s.Filed.key != key {
 		err = conflict("the study is already here under another patient; search again, and fetch the rest")
+	}
+	if err != nil || req.Patient == "" {
+		return key, err
+	}
+	ours, err := h.identities.Traits(c.ctx, key)
+	if err == nil {
+		err = h.importer.Admit(c.ctx, c.by, s.Study, s.traits(), importer.Identity{PatientKey: key, Traits: ours}, req.SamePerson)
 	}
 	return key, err
 }

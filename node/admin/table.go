@@ -238,6 +238,10 @@ func table(h handlers) []Route {
 		{"GET", "/v1/hl7/queue", access.Observe, "List the queues of outgoing HL7 messages.", answer(h.out.queues)},
 		{"POST", "/v1/hl7/queue/retry", access.Operate, "Send an HL7 receiver's refused and waiting messages now.",
 			answerTo(filterBytesMax, h.out.retry)},
+		{"GET", "/v1/patient/placeholders", access.Curate, "List the names and birth dates that unidentified patients get.",
+			answer(h.links.placeholders).withinLimits()},
+		{"PUT", "/v1/patient/placeholders", access.Curate, "Replace the names and birth dates that unidentified patients get.",
+			answerTo(correctionBytesMax, h.links.setPlaceholders)},
 		{"GET", "/v1/qc", access.Curate, "List the open questions of quality control.", answer(h.links.questions).onPort().withinLimits()},
 		{"GET", "/v1/qc/{id}", access.Curate, "Show a question with the attributes that differ.",
 			answer(h.links.showQuestion).onPort().withinLimits()},
@@ -536,6 +540,8 @@ func table(h handlers) []Route {
 		{"POST", "/v1/import/preview", access.Store, "Report what the import of a file would store.", h.imports.preview()},
 		{"GET", "/v1/import/target", access.Query, "Show the patient, study or order that an import names.",
 			answer(h.imports.target).withQuery(addressQuery...).withinLimits()},
+		{"POST", "/v1/import/compare", access.Query, "Compare the people in some files with the patient that an import names.",
+			answerTo(comparedBytesMax, h.imports.compare).withQuery(addressQuery...).withinLimits()},
 
 		// Scheduled and performed work.
 		{"GET", "/v1/worklist", access.Worklist, "List the Modality Worklist.",

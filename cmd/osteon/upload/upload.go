@@ -36,8 +36,9 @@ type Config struct {
 	Progress io.Writer
 	// NewScratch returns space to unpack a solid archive. If it is nil, only small ones are read.
 	NewScratch func() *importer.Scratch
-	// OnePerson refuses to store DICOM files of several people under To.
-	OnePerson bool
+	// OnePerson stores nothing if a DICOM file describes another person than To. Without it, only such
+	// files fail. SamePerson confirms that they belong to To.
+	OnePerson, SamePerson bool
 }
 
 type uploader struct {
@@ -66,7 +67,7 @@ func Run(ctx context.Context, cfg Config, paths []string) (*Summary, error) {
 		u.summary.Target = &target
 	}
 	if u.summary.Target != nil && cfg.OnePerson && !cfg.DryRun {
-		if err := requireOnePerson(ctx, cfg, from); err != nil {
+		if err := requireOnePerson(ctx, cfg, from, *u.summary.Target); err != nil {
 			return nil, err
 		}
 	}
@@ -242,7 +243,8 @@ func (u *uploader) call(ctx context.Context, item media.Item, limit int64, setti
 		do = u.Client.PreviewImport
 	}
 	body := &watchedReader{source: content, left: limit, isWhole: limit > item.Size}
-	file := admin.ImportFile{Name: item.Name, Body: body, Size: item.Size, To: u.To, SkipDocuments: setting != media.Alone || u.onlyDICOM}
+	file := admin.ImportFile{Name: item.Name, Body: body, Size: item.Size, To: u.To, SkipDocuments: setting != media.Alone || u.onlyDICOM,
+		SamePerson: u.SamePerson}
 	err = do(ctx, file, func(r importer.Result) {
 		if r.Outcome == importer.Skipped && r.Kind == media.Other && r.Of == 0 {
 			r.Outcome, r.Reason = importer.Failed, "the node does not know this format; upgrade the node"

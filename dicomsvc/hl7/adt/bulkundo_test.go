@@ -22,8 +22,8 @@ func newCuratedSite(t *testing.T) *site {
 
 func TestASendersCorrectionsStayUndone(t *testing.T) {
 	s := newCuratedSite(t)
-	renamed, merged, other := s.image("1", "Doe^Jane", "19700101"), s.image("2", "Roe^Ann", "19800101"), s.image("5", "Low^Eva", "19600101")
-	named := s.message("A08", "PID|||1||Dow^Jane||19700101|F")
+	renamed, merged, other := s.image("1", "Dow^Jane", "19700101"), s.image("2", "Roe^Ann", "19800101"), s.image("5", "Low^Eva", "19600101")
+	named := s.message("A08", "PID|||1||Doy^Jane||19700101|F")
 	named.Who.Name = "hl7:HIS"
 	s.apply(named)
 	s.send("A08", "PID|||1||Doo^Jane||19700101|F")
@@ -43,8 +43,8 @@ func TestASendersCorrectionsStayUndone(t *testing.T) {
 	s.apply(named)
 	s.apply(merge)
 	s.must(s.enforceAll(s.ctx))
-	s.want(s.image("1", "Doe^Jane", "19700101"), "1|Doe^Jane|19700101|F")
-	s.want(renamed, "1|Doe^Jane|19700101|F")
+	s.want(s.image("1", "Dow^Jane", "19700101"), "1|Dow^Jane|19700101|F")
+	s.want(renamed, "1|Dow^Jane|19700101|F")
 	s.want(merged, "2|Roe^Ann|19800101|F")
 	s.want(late, "4|Poe^Mia|19900101|F")
 	s.want(other, "5|Lowe^Eva|19600101|F")

@@ -14,11 +14,13 @@ import (
 
 // This file keeps a message from turning one person into another.
 
-// anyBirthday is a date with which Doe counts as a real name.
-const anyBirthday = "19700202"
-
 func traitsIn(values map[dicom.Tag]string) catalog.Traits {
 	return catalog.Traits{Name: values[dicom.PatientName], BirthDate: values[dicom.PatientBirthDate], Sex: values[dicom.PatientSex]}
+}
+
+// completed returns what a PID states, with the known values of the attributes that it leaves out.
+func completed(stated, known catalog.Traits) catalog.Traits {
+	return catalog.Traits{Name: cmp.Or(stated.Name, known.Name), BirthDate: cmp.Or(stated.BirthDate, known.BirthDate), Sex: cmp.Or(stated.Sex, known.Sex)}
 }
 
 // registered implements identity.Registry.
@@ -50,12 +52,16 @@ func (j *job) admitUpdate(ctx context.Context, key catalog.PatientKey, p Patient
 	before, err1 := Current(ctx, j.cfg.Catalog.Reader, key)
 	known, err2 := j.cfg.Identity.Traits(ctx, key)
 	claims, err3 := j.cfg.Catalog.Claims(ctx, key)
-	// A placeholder over a known name would let the next message put anybody there.
-	after := catalog.Traits{Name: cmp.Or(stated.Name, known.Name), BirthDate: cmp.Or(stated.BirthDate, known.BirthDate)}
-	unnames := known.Known() && !after.Known() && (known.BirthDate != after.BirthDate || !(catalog.Traits{Name: after.Name, BirthDate: anyBirthday}).Known())
-	if err := errors.Join(err1, err2, err3); err != nil || !known.Contradicts(stated) && !unnames {
-		return err == nil, err
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return false, err
 	}
+	rule := j.cfg.Identity.Rule()
+	after := completed(stated, known)
+	if rule.Identifies(known, after) || !rule.Knows(known) && len(claims) == 0 {
+		return true, nil
+	}
+	// A placeholder over a known name would let the next message put anybody there.
+	unnames := rule.Knows(known) && !rule.Knows(after)
 	if j.At.Before(before.Stated[dicom.PatientName]) {
 		j.say("Newer values for %s were kept.", label(key))
 		return false, nil
@@ -63,26 +69,47 @@ func (j *job) admitUpdate(ctx context.Context, key catalog.PatientKey, p Patient
 	if !unnames && slices.Contains(p.IDs, key) && j.cfg.Catalog.Reached(catalog.EditionIdentity) {
 		// A registry may also take back a first word that the studies contradicted.
 		takesBack := len(claims) > 0 && !slices.ContainsFunc(claims, func(c catalog.Claim) bool {
-			return !c.Own.Alike(stated) || c.Doubt.Kind == 0 || c.First.After(before.Stated[dicom.PatientName])
+			return !rule.Same(c.Own, stated) || c.Doubt.Kind == 0 || c.First.After(before.Stated[dicom.PatientName])
 		})
-		if takesBack || !traitsIn(before.Values).Known() {
+		if takesBack || !rule.Knows(traitsIn(before.Values)) {
 			return true, nil
 		}
 	}
-	return j.confirmed(ctx, fmt.Sprintf("A message describes %s as another person than the one who is known. Nothing was changed.", label(key)), key)
+	return j.confirmed(ctx, fmt.Sprintf("A message describes %s as another person than the one who is known. %s Nothing was changed.",
+		label(key), rule.Compare(known, after).Why()), key)
 }
 
-// admitMerge reports whether two patients may be the one person whom a PID describes.
-func (j *job) admitMerge(ctx context.Context, p pair, pid Patient) (bool, error) {
+// apart compares the patients of a merge with each other and with a PID. It returns why they may be
+// different people, or "".
+func (j *job) apart(ctx context.Context, p pair, pid Patient) (string, error) {
 	_, err1 := j.screen(ctx, p.from)
 	_, err2 := j.screen(ctx, p.to)
 	from, err3 := j.cfg.Identity.Traits(ctx, p.from)
 	to, err4 := j.cfg.Identity.Traits(ctx, p.to)
-	stated := traitsIn(pid.Values)
-	if err := errors.Join(err1, err2, err3, err4); err != nil || !from.Contradicts(to) && !from.Contradicts(stated) && !to.Contradicts(stated) {
-		return err == nil, err
+	rule, stated := j.cfg.Identity.Rule(), traitsIn(pid.Values)
+	stated = completed(completed(stated, to), from)
+	for i, two := range [][2]catalog.Traits{{to, stated}, {from, stated}, {from, to}} {
+		if !rule.Identifies(two[0], two[1]) && (i == 0 || !rule.Identifies(two[1], two[0])) {
+			return rule.Compare(two[0], two[1]).Why(), errors.Join(err1, err2, err3, err4)
+		}
 	}
-	why := fmt.Sprintf("A message merges %s into %s, but they look like different people. Nothing was merged.", label(p.from), label(p.to))
+	return "", errors.Join(err1, err2, err3, err4)
+}
+
+// admitMerge reports whether two patients may be the one person whom a PID describes.
+func (j *job) admitMerge(ctx context.Context, p pair, pid Patient) (bool, error) {
+	reason, err := j.apart(ctx, p, pid)
+	if reason == "" && err == nil {
+		var isOne bool
+		if isOne, err = j.cfg.Identity.Identified(ctx, p.from); isOne {
+			return err == nil, err
+		}
+		reason = "Several unidentified patients may have had that ID."
+	}
+	if err != nil {
+		return false, err
+	}
+	why := fmt.Sprintf("A message merges %s into %s, but they look like different people. %s Nothing was merged.", label(p.from), label(p.to), reason)
 	return j.confirmed(ctx, why, p.from, p.to)
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
 	"osteon/raft/catalog"
 )
@@ -30,19 +29,18 @@ func (j *job) linkRepeats(ctx context.Context, key catalog.PatientKey, p Patient
 	return nil
 }
 
-// linkRepeat links two identifiers of one PID, unless the other's person has another birth date.
+// linkRepeat links two identifiers of one PID, unless the other is known as another person.
 func (j *job) linkRepeat(ctx context.Context, key, other catalog.PatientKey, p Patient) error {
 	linked, err := j.cfg.Identity.Linked(ctx, key)
 	if err != nil || slices.Contains(linked, other) {
 		return err
 	}
-	theirs, err := j.birthDates(ctx, other)
+	reason, err := j.conflictWithLinked(ctx, other, traitsIn(p.Values))
 	if err != nil {
 		return err
 	}
-	born := p.Values[dicom.PatientBirthDate]
-	if born != "" && len(theirs) > 0 && !slices.Contains(theirs, born) {
-		why := fmt.Sprintf("One PID segment names %s and %s, who is known with another birth date. They were not linked.", label(key), label(other))
+	if reason != "" {
+		why := fmt.Sprintf("One PID segment names %s and %s, who is known as another person. %s They were not linked.", label(key), label(other), reason)
 		return j.doubt(ctx, identity.TwoPatients, why, key, other)
 	}
 	if catalog.PlaceholderID(other.ID) {
@@ -57,25 +55,17 @@ func (j *job) linkRepeat(ctx context.Context, key, other catalog.PatientKey, p P
 	return j.changeLink(ctx, link, identity.Change{Patient: own, Other: other, Implied: true})
 }
 
-// birthDates returns the birth dates that studies and ADT give a patient and all linked identities.
+// conflictWithLinked returns what speaks against a patient or a linked identity being the stated person.
 // A national number has no studies of its own, so only its links say whose it is.
-func (j *job) birthDates(ctx context.Context, key catalog.PatientKey) (dates []string, err error) {
+func (j *job) conflictWithLinked(ctx context.Context, key catalog.PatientKey, stated catalog.Traits) (string, error) {
 	linked, err := j.cfg.Identity.Linked(ctx, key)
 	for _, member := range linked {
-		traits, err := j.traits(ctx, member)
-		if err != nil {
-			return nil, err
-		}
-		now, err := Current(ctx, j.cfg.Catalog.Reader, member)
-		if err != nil {
-			return nil, err
-		}
-		dates = append(dates, traits[dicom.PatientBirthDate]...)
-		if born := now.Values[dicom.PatientBirthDate]; born != "" {
-			dates = append(dates, born)
+		known, err := j.cfg.Identity.Traits(ctx, member)
+		if c := j.cfg.Identity.Rule().Compare(stated, known); c.Conflicts || err != nil {
+			return c.Why(), err
 		}
 	}
-	return dates, err
+	return "", err
 }
 
 // linkRecords applies an A24 or an A37 to the patient of the first PID and each of the others.

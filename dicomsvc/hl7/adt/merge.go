@@ -141,6 +141,10 @@ func (j *job) mergeID(p pair) [16]byte {
 func (j *job) admit(ctx context.Context, act action, p pair, pid Patient) (bool, error) {
 	made, err := j.cfg.Catalog.Correction(ctx, j.mergeID(p))
 	switch {
+	case err != nil && catalog.PlaceholderID(p.from.ID):
+		why := fmt.Sprintf("A message merges %s into %s, but many people get that placeholder for an ID. Nothing was merged. "+
+			"Give the patient their study with osteon study move.", label(p.from), label(p.to))
+		return false, j.doubt(ctx, identity.OtherPatient, why, p.to)
 	case err == nil && made.Undone():
 		j.effect.Corrections = append(j.effect.Corrections, made.Number)
 		j.say("The merge of %s into %s was undone, and stays undone.", label(p.from), label(made.To))
@@ -173,13 +177,15 @@ func (j *job) admit(ctx context.Context, act action, p pair, pid Patient) (bool,
 	case act != changeID:
 		return j.admitMerge(ctx, now, pid)
 	}
-	if other, err := j.isSomebodyElse(ctx, now.to, p.from, pid); err != nil {
+	studies, err1 := j.cfg.Catalog.PatientStudies(ctx, now.to)
+	reason, err2 := j.apart(ctx, now, pid)
+	if err := errors.Join(err1, err2); err != nil {
 		return false, err
-	} else if !other {
+	} else if len(studies) == 0 || reason == "" {
 		return j.admitMerge(ctx, now, pid)
 	}
-	why := fmt.Sprintf("A message changes the ID %s to %s, which has studies with another name or birth date. The ID was not changed.",
-		label(p.from), label(now.to))
+	why := fmt.Sprintf("A message changes the ID %s to %s, which has studies of another person. %s The ID was not changed.",
+		label(p.from), label(now.to), reason)
 	return false, j.doubt(ctx, identity.IDTaken, why, p.from, now.to)
 }
 
@@ -194,55 +200,6 @@ func (j *job) chain(ctx context.Context, key catalog.PatientKey) ([]catalog.Pati
 		}
 		chain, after = append(chain, list[i].To), list[i].Number
 	}
-}
-
-// isSomebodyElse reports whether the studies of a patient have a name or a birth date that
-// neither the PID nor a study of the patient known has.
-func (j *job) isSomebodyElse(ctx context.Context, patient, known catalog.PatientKey, pid Patient) (bool, error) {
-	theirs, err := j.traits(ctx, patient)
-	if err != nil {
-		return false, err
-	}
-	ours, err := j.traits(ctx, known)
-	if err != nil {
-		return false, err
-	}
-	for tag, values := range theirs {
-		if trait := traitOf(tag, pid.Values[tag]); trait != "" {
-			ours[tag] = append(ours[tag], trait)
-		}
-		if len(ours[tag]) > 0 && !slices.ContainsFunc(values, func(v string) bool { return slices.Contains(ours[tag], v) }) {
-			return true, nil
-		}
-	}
-	return false, nil
-}
-
-// traits returns the family names and birth dates in a patient's studies.
-func (j *job) traits(ctx context.Context, key catalog.PatientKey) (map[dicom.Tag][]string, error) {
-	studies, err := j.cfg.Catalog.PatientStudies(ctx, key)
-	traits := map[dicom.Tag][]string{}
-	for _, study := range studies {
-		set, err := decodeSet(study.PatientAttributes)
-		if err != nil {
-			return nil, err
-		}
-		for _, tag := range []dicom.Tag{dicom.PatientName, dicom.PatientBirthDate} {
-			if trait := traitOf(tag, set.String(tag)); trait != "" && !slices.Contains(traits[tag], trait) {
-				traits[tag] = append(traits[tag], trait)
-			}
-		}
-	}
-	return traits, err
-}
-
-// traitOf reduces a name to its family name, without case and accents.
-func traitOf(tag dicom.Tag, text string) string {
-	if tag == dicom.PatientName {
-		text, _, _ = strings.Cut(dicom.FoldName(text), "=")
-		text, _, _ = strings.Cut(text, "^")
-	}
-	return text
 }
 
 // mergePair makes a merge that admit has allowed, unless it is in force already.

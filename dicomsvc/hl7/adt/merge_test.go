@@ -14,25 +14,25 @@ import (
 func TestHL7Behaviour18MergeKeepsPID3(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	a, b, c := s.image("A", "Old^A", "19700102"), s.image("B", "Doe^B", "19700102"), s.image("C", "Old^C", "19700103")
-	d := s.image("D", "Doe^D", "19700104")
+	a, b, c := s.image("A", "Old^Bea", "19700102"), s.image("B", "Doe^Bea", "19700102"), s.image("C", "Old^Cyd", "19700103")
+	d := s.image("D", "Doe^Dee", "19700104")
 	effect := s.send("A40",
-		"PID|||B~A||Doe^B", "MRG|A", // both are known
-		"PID|||X||Doe^X", "MRG|C", // only the prior one is
+		"PID|||B~A||Doe^Bea", "MRG|A", // both are known
+		"PID|||X||Doe^Cyd", "MRG|C", // only the prior one is
 		"PID|||D", "MRG|Y", // only the survivor is
 		"PID|||N||^^^^^^L", "MRG|O") // neither is
 	if !slices.Equal(effect.Corrections, []uint64{1, 2, 3, 4}) || effect.Doubt {
 		t.Errorf("effect: %+v", effect)
 	}
-	s.want(a, "B|Doe^B|19700102|F")
-	s.want(b, "B|Doe^B|19700102|F")
-	s.want(c, "X|Doe^X|19700103|F")
-	s.want(d, "D|Doe^D|19700104|F")
-	s.want(s.add("A", "Old^A", ""), "B|Doe^B|19700102|F")
-	s.want(s.add("Y", "Old^Y", ""), "D|Doe^D|19700104|F")
+	s.want(a, "B|Doe^Bea|19700102|F")
+	s.want(b, "B|Doe^Bea|19700102|F")
+	s.want(c, "X|Doe^Cyd|19700103|F")
+	s.want(d, "D|Doe^Dee|19700104|F")
+	s.want(s.add("A", "Old^Bea", "19700102"), "B|Doe^Bea|19700102|F")
+	s.want(s.add("Y", "Old^Dee", "19700104"), "D|Doe^Dee|19700104|F")
 	s.want(s.add("O", "Own^Name", "19700105"), "N|Own^Name|19700105|F")
 	s.undo(2)
-	s.want(c, "C|Old^C|19700103|F")
+	s.want(c, "C|Old^Cyd|19700103|F")
 
 	clinic := s.image("7@CLINIC", "Roe", "")
 	s.send("A40", "PID|||8^^^CLINIC~R", "MRG|Q~7^^^CLINIC") // each issuer by itself
@@ -45,36 +45,36 @@ func TestHL7Behaviour18MergeKeepsPID3(t *testing.T) {
 func TestHL7Behaviour19MergesTwiceReversedOrOntoThemselves(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	a, b := s.image("A", "Old", ""), s.image("B", "Doe", "")
-	first := s.message("A40", "PID|||B||Doe", "MRG|A")
+	a, b := s.image("A", "Old^Ann", "19500203"), s.image("B", "Doe^Ann", "19500203")
+	first := s.message("A40", "PID|||B||Doe^Ann", "MRG|A")
 	s.apply(first)
 	s.apply(first)
-	s.send("A40", "PID|||B||Doe", "MRG|A")
-	s.send("A40", "PID|||B||Doe", "MRG|B")
-	s.send("A40", "PID|||B~Z||Doe", "MRG|B")
+	s.send("A40", "PID|||B||Doe^Ann", "MRG|A")
+	s.send("A40", "PID|||B||Doe^Ann", "MRG|B")
+	s.send("A40", "PID|||B~Z||Doe^Ann", "MRG|B")
 	s.wantCorrections(1)
 	s.wantDoubts()
 
-	reversed := s.message("A40", "PID|||A||Old", "MRG|B")
+	reversed := s.message("A40", "PID|||A||Old^Ann", "MRG|B")
 	if effect := s.apply(reversed); !effect.Doubt {
 		t.Errorf("a reversed merge: %+v", effect)
 	}
-	s.send("A40", "PID|||C||Third", "MRG|A")
+	s.send("A40", "PID|||C||Third^Ann", "MRG|A")
 	s.wantDoubts(identity.ReversedMerge, identity.TwoPatients)
 	s.wantCorrections(1)
-	s.want(a, "B|Doe||F")
+	s.want(a, "B|Doe^Ann|19500203|F")
 
-	s.send("A08", "PID|||A||Later") // the old ID reaches the survivor
-	s.want(b, "B|Later||F")
+	s.send("A08", "PID|||A||Later^Ann") // the old ID reaches the survivor
+	s.want(b, "B|Later^Ann|19500203|F")
 	s.send("A40", "PID|||A", "MRG|D")
-	s.want(s.add("D", "Fourth", ""), "B|Later||F")
+	s.want(s.add("D", "Fourth^Ann", "19500203"), "B|Later^Ann|19500203|F")
 
 	s.undo(1)
 	s.apply(first)
-	s.want(a, "A|Later||F") // the update goes with the ID that it named
-	s.want(b, "B|Doe||F")
+	s.want(a, "A|Later^Ann|19500203|F") // the update goes with the ID that it named
+	s.want(b, "B|Doe^Ann|19500203|F")
 	s.apply(reversed)
-	s.want(b, "A|Later||F")
+	s.want(b, "A|Later^Ann|19500203|F")
 }
 
 func TestIDChangeOntoAnotherPatientIsADoubt(t *testing.T) {
@@ -95,9 +95,9 @@ func TestApplyResumesAfterAnyFailure(t *testing.T) {
 	s := newSite(t)
 	for step := uint64(1); ; step++ {
 		from, to, before := fmt.Sprint("A", step), fmt.Sprint("B", step), len(s.corrections())
-		study := s.image(from, "Old", "")
-		s.image(to, "Doe", "")
-		r := s.message("A40", "PID|||"+to+"~"+to+"^^^CLINIC||Roe", "MRG|"+from)
+		study := s.image(from, "Old^Ann", "19500203")
+		s.image(to, "Doe^Ann", "19500203")
+		r := s.message("A40", "PID|||"+to+"~"+to+"^^^CLINIC||Roe^Ann", "MRG|"+from)
 		s.failAt = s.catalog.Applied() + step
 		if _, err := s.Apply(s.ctx, r); err == nil {
 			if step < 4 {
@@ -108,7 +108,7 @@ func TestApplyResumesAfterAnyFailure(t *testing.T) {
 		if effect := s.apply(r); len(effect.Corrections) != 2 {
 			t.Errorf("after failure %d: %+v", step, effect)
 		}
-		s.want(study, to+"|Roe||F")
+		s.want(study, to+"|Roe^Ann|19500203|F")
 		s.wantCorrections(before + 2)
 		s.wantLinked(to, to+"@CLINIC")
 	}
@@ -148,7 +148,7 @@ func TestMergesNeverMakeACycle(t *testing.T) {
 func TestFollowBringsADataSetUpToDate(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.send("A01", "PID|||B||Before||19700101|F")
+	s.send("A01", "PID|||B||Before^Bea||19700101|F")
 	ordered := s.now()
 	s.send("A40", "PID|||B|||||M", "MRG|A")
 	follow := func(since time.Time) string {

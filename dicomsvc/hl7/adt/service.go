@@ -212,7 +212,10 @@ func (j *job) resolve(ctx context.Context, p Patient) (key catalog.PatientKey, o
 	if err != nil {
 		return key, false, err
 	}
-	j.name(key)
+	if j.name(key); catalog.PlaceholderID(key.ID) {
+		j.say("%s is a placeholder that many people get, so the message was not applied.", label(key))
+		return key, false, nil
+	}
 	if len(rivals) == 0 {
 		return key, true, nil
 	}

@@ -1,9 +1,11 @@
 package adt
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
 
@@ -19,17 +21,45 @@ func (j *job) update(ctx context.Context, p Patient) error {
 	if ok, err := j.admitUpdate(ctx, key, p); !ok {
 		return err
 	}
+	before, err := Current(ctx, j.cfg.Catalog.Reader, key)
+	if err != nil {
+		return err
+	}
 	r, err := j.store(ctx, key, p)
+	if err == nil {
+		r, err = j.awaitAlias(ctx, r, traitsIn(before.Values), p)
+	}
 	if err != nil {
 		return err
 	}
 	return j.spread(ctx, r, p)
 }
 
+// awaitAlias corrects a patient whom a message has just identified, even without a study. Images that
+// still come under the former alias are then known to be theirs.
+func (j *job) awaitAlias(ctx context.Context, r *record, former catalog.Traits, p Patient) (*record, error) {
+	rule := j.cfg.Identity.Rule()
+	if former.Name == "" || !rule.IsProvisional(former) || rule.IsProvisional(traitsIn(p.Values)) {
+		return r, nil
+	}
+	set, err := dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientName, former.Name,
+		dicom.PatientBirthDate, former.BirthDate, dicom.PatientSex, former.Sex).Encode(nil, dicom.ExplicitVRLittleEndian)
+	studies, failed := j.cfg.Catalog.PatientStudies(ctx, r.patient())
+	if err = cmp.Or(err, failed); err != nil || len(studies) > 0 {
+		return r, err
+	}
+	return j.enforce(ctx, j.Who, r, []catalog.PatientStudy{{PatientAttributes: set}})
+}
+
 // store takes the values of a PID into a patient's record, and returns the record.
 func (j *job) store(ctx context.Context, key catalog.PatientKey, p Patient) (*record, error) {
 	if err := j.startWatch(ctx); err != nil {
 		return nil, err
+	}
+	if stated := traitsIn(p.Values); !j.cfg.Identity.Rule().IsProvisional(stated) {
+		if _, err := j.cfg.Identity.Identified(ctx, key); err != nil { // or else its studies are asked about
+			return nil, err
+		}
 	}
 	from := j.origin()
 	named, err := j.named(ctx, key, p)

@@ -41,12 +41,11 @@ func TestUpdateCorrectsWhatDiffers(t *testing.T) {
 	s.send("A08", "PID|||1||Müller^Jane||1971")
 	s.want(s.image("1", "Doe^Jane", "19700101"), "1|Müller^Jane|19700101|F")
 	s.wantCorrections(1)
-	s.send("A08", `PID|||1||||""|""`)
-	s.want(study, "1|Müller^Jane||")
 	for n := range 100 {
-		s.send("A08", fmt.Sprint("PID|||1||Name", n))
+		s.send("A08", fmt.Sprint("PID|||1||Name", n, "^Jane"))
 	}
-	s.want(study, "1|Name99||")
+	s.send("A08", `PID|||1||||""|""`)
+	s.want(study, "1|Name99^Jane||")
 }
 
 func TestRunCorrectsLaterImages(t *testing.T) {
@@ -56,23 +55,23 @@ func TestRunCorrectsLaterImages(t *testing.T) {
 		ctx, stop := context.WithCancel(s.ctx)
 		done := make(chan struct{})
 		go func() { s.Run(ctx); close(done) }()
-		s.send("A01", "PID|||1||Doe^Jane||19700101|F")
-		s.add("1", "Doe^Jane", "19700101")
+		s.send("A01", "PID|||1||Dow^Jane||19700101|F")
+		s.add("1", "Dow^Jane", "19700101")
 		time.Sleep(2 * watchPause)
 		s.wantCorrections(0)
-		study := s.add("1", "DOE^J", "")
+		study := s.add("1", "DOW^J", "")
 		time.Sleep(2 * watchPause)
-		s.want(study, "1|Doe^Jane|19700101|F")
+		s.want(study, "1|Dow^Jane|19700101|F")
 		stop()
 		<-done
 
 		s.send("A01", "PID|||2||Roe^Ann")
-		missed := s.add("2", "ROE", "")
+		missed := s.add("2", "ROE^ANN", "")
 		s.must(s.watch(s.ctx, &watcher{})) // another node takes over
 		s.want(missed, "2|Roe^Ann||F")
 
 		s.send("A01", "PID|||3||Poe^Eve")
-		lost := s.add("3", "POE", "")
+		lost := s.add("3", "POE^EVE", "")
 		s.must(s.enforceAll(s.ctx))
 		s.want(lost, "3|Poe^Eve||F")
 		s.wantCorrections(3)
@@ -100,8 +99,8 @@ func TestPeopleOverruleUpdates(t *testing.T) {
 	if err != nil || len(now.Values) != 1 || now.Values[dicom.PatientBirthDate] != "19700202" {
 		t.Errorf("current values: %v, %v", now.Values, err)
 	}
-	s.send("A08", "PID|||1||Doe^Janet||19700303")
-	s.want(study, "1|Doe^Janet|19700303|F")
+	s.send("A08", "PID|||1||Doe^Janet||19700203")
+	s.want(study, "1|Doe^Janet|19700203|F")
 }
 
 // A node may compare a study that it read before another node's correction was applied.
@@ -126,11 +125,11 @@ func TestNewestUpdateWinsInAnyOrder(t *testing.T) {
 		rng, id := rand.New(rand.NewPCG(seed, 25)), fmt.Sprint("P", seed)
 		newest, own := map[string]string{}, map[string][2]string{}
 		var steps []func()
-		for _, image := range [][2]string{{"Meier", "19500101"}, {"Meyer", "19600101"}} {
+		for _, image := range [][2]string{{"Meier^Eva", "19500304"}, {"Meyer^Eva", "19500403"}} {
 			steps = append(steps, func() { own[s.image(id, image[0], image[1])] = image })
 		}
 		for range 5 {
-			n, b := []string{"", "Meier", "Meyer", "Mejer"}[rng.IntN(4)], []string{"", `""`, "19500101", "19600101"}[rng.IntN(4)]
+			n, b := []string{"", "Meier^Eva", "Meyer^Eva", "Mejer^Eva"}[rng.IntN(4)], []string{"", `""`, "19500304", "19500403"}[rng.IntN(4)]
 			if n != "" {
 				newest["name"] = n
 			}
@@ -153,22 +152,22 @@ func TestNewestUpdateWinsInAnyOrder(t *testing.T) {
 func TestHL7Behaviour16PatientIsChosenByAuthority(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	ours, clinic, stranger := s.image("1", "Doe", "19700101"), s.image("7@CLINIC", "Doe", "19700101"), s.image("9@ELSE", "Poe", "")
-	s.send("A08", "PID|||9^^^ELSE~7^^^CLINIC~1^^^HOSP||Roe||19700101")
-	s.want(ours, "1|Roe|19700101|F")
-	s.want(clinic, "7@CLINIC|Doe|19700101|F")
-	s.want(stranger, "9@ELSE|Poe||F")
+	ours, clinic, stranger := s.image("1", "Dow^Ann", "19700101"), s.image("7@CLINIC", "Dow^Ann", "19700101"), s.image("9@ELSE", "Poe^Ann", "19900203")
+	s.send("A08", "PID|||9^^^ELSE~7^^^CLINIC~1^^^HOSP||Roe^Ann||19700101")
+	s.want(ours, "1|Roe^Ann|19700101|F")
+	s.want(clinic, "7@CLINIC|Dow^Ann|19700101|F")
+	s.want(stranger, "9@ELSE|Poe^Ann|19900203|F")
 	s.wantLinked("1", "7@CLINIC")
 
-	s.send("A08", "PID|||unknown~1||Known") // IDs without an authority have the sender's
-	s.want(ours, "1|Known|19700101|F")
+	s.send("A08", "PID|||unknown~1||Known^Ann") // IDs without an authority have the sender's
+	s.want(ours, "1|Known^Ann|19700101|F")
 	s.wantDoubts()
 
 	second := s.image("2", "Other", "19800101")
 	if effect := s.send("A08", "PID|||1^^^HOSP~2^^^HOSP||Guess"); !effect.Doubt {
 		t.Errorf("two of our patients: %+v", effect)
 	}
-	s.want(ours, "1|Known|19700101|F")
+	s.want(ours, "1|Known^Ann|19700101|F")
 	s.want(second, "2|Other|19800101|F")
 	s.image("8@CLINIC", "Somebody", "19990909")
 	s.send("A08", "PID|||2~8^^^CLINIC||Other||19800101")
@@ -187,42 +186,42 @@ func TestHL7Behaviour16PatientIsChosenByAuthority(t *testing.T) {
 	}
 
 	s.sender = inbox.Sender{Name: "any", Issuers: []string{inbox.AnyIssuer}}
-	s.send("A08", "PID|||5^^^NEW~9^^^ELSE||Found")
-	s.want(stranger, "9@ELSE|Found||F")
+	s.send("A08", "PID|||5^^^NEW~9^^^ELSE||Found^Ann")
+	s.want(stranger, "9@ELSE|Found^Ann|19900203|F")
 }
 
 func TestHL7Behaviour20NotAllAreMerges(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	study := s.image("1", "Doe", "19700101")
+	study := s.image("1", "Dow^Ann", "19700101")
 	for _, event := range []string{"A01", "A04", "A05", "A08", "A28", "A31"} {
-		s.send(event, "PID|||1||"+event)
-		s.want(study, "1|"+event+"|19700101|F")
+		s.send(event, "PID|||1||"+event+"^Ann")
+		s.want(study, "1|"+event+"^Ann|19700101|F")
 	}
-	s.send("A02", "PID|||1||Transfer")
+	s.send("A02", "PID|||1||Transfer^Ann")
 	s.send("A43", "PID|||5", "MRG|1")
-	s.want(study, "1|A31|19700101|F")
+	s.want(study, "1|A31^Ann|19700101|F")
 	for i, event := range []string{"A47", "A18", "A34"} {
 		s.send(event, fmt.Sprint("PID|||", i+2), fmt.Sprint("MRG|", i+1))
-		s.want(study, fmt.Sprint(i+2, "|A31|19700101|F"))
+		s.want(study, fmt.Sprint(i+2, "|A31^Ann|19700101|F"))
 	}
 
-	clinic := s.image("7@CLINIC", "Doe", "19700101")
-	s.send("A24", "PID|1||4||Linked", "PID|2||7^^^CLINIC||Linked")
+	clinic := s.image("7@CLINIC", "Dow^Ann", "19700101")
+	s.send("A24", "PID|1||4||Linked^Ann", "PID|2||7^^^CLINIC||Linked^Ann")
 	s.wantLinked("4", "7@CLINIC")
-	s.want(clinic, "7@CLINIC|Doe|19700101|F")
+	s.want(clinic, "7@CLINIC|Dow^Ann|19700101|F")
 	s.send("A37", "PID|1||4", "PID|2||7^^^CLINIC")
 	s.wantLinked("4")
 
-	late := s.message("A08", "PID|||4||Late")
-	s.send("A08", "PID|||4||Kept")
+	late := s.message("A08", "PID|||4||Late^Ann")
+	s.send("A08", "PID|||4||Kept^Ann")
 	s.send("A29", "PID|||1") // the old record, which is not the survivor
 	if now, err := Current(s.ctx, s.catalog.Reader, key("4")); err != nil || len(now.Values) != 1 {
 		t.Errorf("after an A29 for a merged ID: %v, %v", now.Values, err)
 	}
 	s.send("A29", "PID|||4")
 	s.apply(late)
-	s.want(study, "4|Kept|19700101|F")
+	s.want(study, "4|Kept^Ann|19700101|F")
 	if now, err := Current(s.ctx, s.catalog.Reader, key("4")); err != nil || len(now.Values) != 0 {
 		t.Errorf("after an A29: %v, %v", now.Values, err)
 	}

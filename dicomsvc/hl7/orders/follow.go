@@ -59,7 +59,7 @@ func (s *step) currentEntry(ctx context.Context, cfg Config, vouched bool) (_ *d
 		return nil, false, err
 	}
 	setDefault(entry, dicom.PatientName, unknownName)
-	if vouched || survivor != s.patient() || !ordered.Contradicts(catalog.TraitsIn(entry)) {
+	if vouched || survivor != s.patient() || !catalog.RuleOf(r).Conflict(ordered, catalog.TraitsIn(entry)) {
 		return entry, false, nil
 	}
 	return s.ifConfirmed(ctx, r, entry)
@@ -71,7 +71,7 @@ func (s *step) retiredEntry(ctx context.Context, cfg Config, vouched bool) (_ *d
 	entry, shown := s.entry(), s.entry()
 	present := dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientID, s.PatientID, dicom.IssuerOfPatientID, s.PatientIssuer)
 	err := errors.Join(cfg.Workflow.FollowPatient(ctx, shown), cfg.Workflow.FollowPatient(ctx, present))
-	if err != nil || !catalog.TraitsIn(shown).Contradicts(catalog.TraitsIn(present)) {
+	if err != nil || !catalog.RuleOf(cfg.Catalog).Conflict(catalog.TraitsIn(shown), catalog.TraitsIn(present)) {
 		return entry, false, err
 	}
 	for _, tag := range []dicom.Tag{dicom.PatientName, dicom.PatientBirthDate, dicom.PatientSex} {
@@ -87,7 +87,7 @@ func (s *step) retiredEntry(ctx context.Context, cfg Config, vouched bool) (_ *d
 // The stored entry has followed the changes that came one by one, and those that were confirmed.
 func (s *step) ifConfirmed(ctx context.Context, r *catalog.Reader, entry *dicom.Dataset) (_ *dicom.Dataset, contradicted bool, _ error) {
 	stored, err := r.Record(ctx, catalog.WorkScheduled, s.Study+"/"+s.StepID)
-	if was := catalog.TraitsOf(stored.Body); patientIn(stored) == s.patient() && was.Known() && !was.Contradicts(catalog.TraitsIn(entry)) {
+	if was := catalog.TraitsOf(stored.Body); patientIn(stored) == s.patient() && catalog.RuleOf(r).Knows(was) && !catalog.RuleOf(r).Conflict(was, catalog.TraitsIn(entry)) {
 		return entry, false, err
 	}
 	return s.entry(), true, err

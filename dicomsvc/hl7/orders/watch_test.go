@@ -67,7 +67,7 @@ func (w *ward) named(person string) []byte {
 
 func TestQueryByNameReadsOnlyTheNewCorrection(t *testing.T) {
 	w := indexedWard(t)
-	w.send(orm, "PID|1||P0||Roe^Ann", "ORC|NW|1", "OBR|1")
+	w.send(orm, "PID|1||P0||Roe^Ann||19500203", "ORC|NW|1", "OBR|1")
 	var rows []int64
 	for i, person := range []string{"Wed^Ann", "Poe", "Poe", "Poe", "Poe", "Poe"} {
 		w.must(w.do(catalog.Correct{Correction: catalog.Correction{
@@ -103,14 +103,14 @@ func TestAnUndoOutlivesTheNodeThatTookIt(t *testing.T) {
 			t.Errorf("%d notes are left: %v", len(notes), err)
 		}
 	}
-	w.send(orm, "PID|1||P2||Roe^Anna", "ORC|NW|1", "OBR|1")
+	w.send(orm, "PID|1||P2||Roe^Anna||19500203", "ORC|NW|1", "OBR|1")
 	since := curate.Selection{Since: w.clock}
 	merge := w.send("ADT^A40", "PID|1||P2", "MRG|P1")
-	w.send("ADT^A08", "PID|1||P1||Poe^Anna")
+	w.send("ADT^A08", "PID|1||P1||Poe^Anna||19500203")
 	takeOver(curation.UndoCorrection(ctx, system, merge.Corrections[0], "two people"))
 
 	w.send("ADT^A40", "PID|1||P2", "MRG|P3")
-	w.send("ADT^A08", "PID|1||P3||Poe^Anna")
+	w.send("ADT^A08", "PID|1||P3||Poe^Anna||19500203")
 	_, code, err := curation.PreviewUndo(ctx, system, since)
 	w.must(err)
 	takeOver(curation.UndoSelected(ctx, system, since, code, "two people"))

@@ -86,7 +86,7 @@ func (o *Outbox) reconcile(ctx context.Context, n *notice, images *dicom.Dataset
 	}
 	ordered.Issuer = cmp.Or(ordered.Issuer, o.cfg.Issuer)
 	open := images.String(dicom.IssuerOfPatientID) == "" && (n.patient.Issuer == "" || n.patient.Issuer == o.cfg.Issuer) &&
-		!catalog.TraitsIn(images).Contradicts(catalog.TraitsIn(n.order))
+		!catalog.RuleOf(o.cfg.Catalog).Conflict(catalog.TraitsIn(images), catalog.TraitsIn(n.order))
 	survivor, err := o.cfg.Catalog.Survivor(ctx, ordered)
 	switch {
 	case err != nil:

@@ -121,14 +121,14 @@ func TestReportOfAnotherPersonWithTheSameIDIsNotFiled(t *testing.T) {
 		h.reportFor("", "G||Hill^Hal||19600202", "A2")
 		h.imageOf("2.25.1", patient("G"), "A1", "Gray^Gus", "19400101")
 		h.imageOf("2.25.2", patient("G"), "A2", "Gray^Gus", "19400101")
-		for pid, want := range map[string]int{"Hill^Hal||19600202": 0, "Hill^Gus||19400101": 1, "GRAY^GUS^J||19400110": 1, "Hill^Hal": 1, "Hill^Hal||1940": 1} {
+		for pid, want := range map[string]int{"Hill^Hal||19600202": 0, "Hill^Gus||19400101": 1, "GRAY^GUS^J||19400110": 1, "Gray^Gus": 1, "Hill^Hal": 0, "Hill^Hal||1940": 0} {
 			if effect := h.reportFor("", "G||"+pid, "A1"); len(effect.Studies) != want || effect.Doubt != (want == 0) {
 				h.Fatalf("%s: %+v", pid, effect)
 			}
 		}
-		h.wantQuestions("report-of-stranger", 2)
+		h.wantQuestions("report-of-stranger", 4)
 		h.awaitVersions("2.25.2", "")
-		h.correct(catalog.Correction{Kind: catalog.CorrectPatient, Patient: patient("G")}, map[string]string{"PatientBirthDate": "19600202"})
+		h.correct(catalog.Correction{Kind: catalog.CorrectPatient, Patient: patient("G")}, map[string]string{"PatientName": "Hill^Hal", "PatientBirthDate": "19600202"})
 		h.awaitVersions("2.25.2", "final")
 	})
 }

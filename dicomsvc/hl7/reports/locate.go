@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -70,20 +71,29 @@ func (s *Service) locate(ctx context.Context, a address) (found location, err er
 	uids, err := s.studiesWith(ctx, slices.Concat(found.own, found.linked), numbers...)
 	for _, uid := range uids {
 		e, err := s.exam(ctx, uid)
+		if err == nil {
+			err = s.admit(ctx, a, e, &found)
+		}
 		if err != nil {
 			return found, err
 		}
-		found.admit(a, e)
 	}
 	return found, err
 }
 
-func (l *location) admit(a address, e exam) {
+// admit adds a study, unless the report describes another person. If it is the study that is in
+// question, staff get the report of its patient, with the warning that the images have.
+func (s *Service) admit(ctx context.Context, a address, e exam, l *location) error {
 	if e.contradicts(a.Person) {
-		l.contradicted = true
-	} else {
-		l.studies = append(l.studies, e.served.StudyInstanceUID)
+		isQuestioned, err1 := s.cfg.Identity.Questioned(ctx, s.reader(), e.served.StudyInstanceUID)
+		patient, err2 := s.cfg.Identity.Traits(ctx, e.served.PatientKey)
+		if err := cmp.Or(err1, err2); err != nil || !isQuestioned || e.rule.Conflict(a.Person.traits(), patient) {
+			l.contradicted = true
+			return err
+		}
 	}
+	l.studies = append(l.studies, e.served.StudyInstanceUID)
+	return nil
 }
 
 // locateBy adds the studies that have a UID or an accession number. Those of linked identities
@@ -117,7 +127,9 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 		case !byUID && !mayShareIssuer(e.stored.PatientKey, a.Patients[0]) && e.move != "" && found.sharesNumbers(a, e, m.Attributes):
 			movedIn = append(movedIn, e)
 		case byUID || found.sharesNumbers(a, e, m.Attributes):
-			found.admit(a, e)
+			if err := s.admit(ctx, a, e, found); err != nil {
+				return err
+			}
 		case e.stored.PatientKey.Issuer != m.PatientKey.Issuer && mayShareIssuer(m.PatientKey, a.Patients[0]):
 			found.mergedIn = true
 		}
@@ -129,7 +141,7 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 	ordered, err := s.orderedAs(ctx, k.Values[0], slices.Concat(a.Patients, found.own))
 	for _, e := range movedIn {
 		if !slices.ContainsFunc(ordered, func(uid string) bool { return uid != e.served.StudyInstanceUID }) {
-			found.admit(a, e)
+			err = cmp.Or(err, s.admit(ctx, a, e, found))
 		} else {
 			found.mergedIn = true
 		}
@@ -193,7 +205,7 @@ func (s *Service) raise(ctx context.Context, a address, found location) error {
 	switch {
 	case found.contradicted:
 		d.Kind = doubtStranger
-		d.Why = "A report has this patient's ID, but another name and birth date than its study. " +
+		d.Why = "A report has this patient's ID, but describes another person than its study. " +
 			"The report waits. Correct the patient if the study is wrong, or else have the report sent again with the right ID."
 	case found.mergedIn:
 		d.Kind = doubtIssuer

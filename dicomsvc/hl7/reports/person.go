@@ -32,18 +32,19 @@ func readPerson(pid hl7.Group) person {
 // checkTargets refuses a CDA document for another person than the PID describes. If the PID has no
 // name, the document's person is the one to compare with the study.
 func (a *address) checkTargets(pid hl7.Group, targets []markup.Patient) error {
+	var rule catalog.Rule
 	for _, t := range targets {
 		if len(t.Names) == 0 {
 			continue
 		}
-		if !a.Person.traits().Known() {
+		if !rule.Knows(a.Person.traits()) {
 			a.Person = person{oneLine(t.Names[0], 3*loBytesMax), t.Born}
 			continue
 		}
 		stated := a.Person.traits()
 		stated.Sex = strings.ToUpper(pid.Get("PID-8.1").Trimmed())
 		fits := func(name string) bool {
-			return !stated.Contradicts(catalog.Traits{Name: name, BirthDate: t.Born, Sex: t.Sex})
+			return !rule.Conflict(stated, catalog.Traits{Name: name, BirthDate: t.Born, Sex: t.Sex})
 		}
 		if !slices.ContainsFunc(t.Names, fits) {
 			return hl7.Faultf(hl7.CodeDataType, "OBX-5", "the recordTarget of the CDA document is another person than the PID describes; send the document with its own patient")
@@ -76,9 +77,11 @@ type exam struct {
 	is, was        person
 	// move is the ID of the correction that last gave the study to another patient, or empty.
 	move string
+	rule catalog.Rule
 }
 
 func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
+	e.rule = catalog.RuleOf(s.cfg.Catalog)
 	var move *catalog.CorrectionRecord
 	if e.stored, move, err = s.reader().StudyAsStored(ctx, uid); err == nil {
 		e.served, err = s.reader().Study(ctx, uid)
@@ -98,8 +101,8 @@ func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
 // contradicts reports whether the study is of somebody else than p. A sender that has not heard of
 // a merge or a correction still describes the patient as the images do.
 func (e exam) contradicts(p person) bool {
-	asStored := e.move == "" && (e.was.Born == p.Born || e.was.traits().Alike(p.traits()))
-	return p.traits().Contradicts(e.is.traits()) && !asStored
+	asStored := e.move == "" && e.rule.Same(e.was.traits(), p.traits())
+	return e.rule.Conflict(p.traits(), e.is.traits()) && !asStored
 }
 
 // eachMoved calls visit for the reports that were filed while their study was another patient's.
@@ -129,7 +132,7 @@ func (s *Service) eachMoved(ctx context.Context, r *catalog.Reader, uid string, 
 // changedPerson reports whether a version went to another person, with its study or as a series.
 func changedPerson(ctx context.Context, r *catalog.Reader, v Version, e exam) (bool, error) {
 	// An ordinary move identifies an unknown patient, or gives the same person another ID.
-	isOrdinary := func(was person) bool { return !was.traits().Known() || was.traits().Alike(e.is.traits()) }
+	isOrdinary := func(was person) bool { return e.rule.Identifies(was.traits(), e.is.traits()) }
 	study := e.served.StudyInstanceUID
 	for _, series := range slices.Compact(v.Series()) {
 		for in, err := range r.Served(ctx, study, series) {

@@ -160,11 +160,12 @@ func read(r inbox.Received) ([]report, error) {
 
 // join adds the next report of a message to r if it only repeats the OBR, as for text and a PDF.
 func (r *report) join(next report) bool {
-	same := slices.Equal(r.Patients, next.Patients) && !r.Person.traits().Contradicts(next.Person.traits()) && r.StudyUID == next.StudyUID &&
+	var rule catalog.Rule // one message does not both hide a name and give it
+	same := slices.Equal(r.Patients, next.Patients) && !rule.Conflict(r.Person.traits(), next.Person.traits()) && r.StudyUID == next.StudyUID &&
 		slices.Equal(r.Accessions, next.Accessions) && r.AccessionIssuer == next.AccessionIssuer &&
 		r.Request == next.Request && r.Procedure == next.Procedure && r.Status == next.Status && r.Issued.Equal(next.Issued)
 	if same {
-		if !r.Person.traits().Known() {
+		if !rule.Knows(r.Person.traits()) {
 			r.Person = next.Person
 		}
 		r.Sections, r.omitted = append(r.Sections, next.Sections...), append(r.omitted, next.omitted...)

@@ -252,9 +252,10 @@ func TestCDAOfAnotherPersonIsRefused(t *testing.T) {
 		"<name>Zed Zorn</name>" + born: true,
 		zed + `<administrativeGenderCode code="M"/>`:                                    true,
 		zed + born + "<guardian><guardianPerson>" + al + "</guardianPerson></guardian>": true,
-		zed + al + born:                       false,
-		zed + `<birthTime value="19600606"/>`: false,
-		born:                                  false,
+		zed + al + born:                            true,
+		zed + `<birthTime value="19600606"/>`:      true,
+		zed + al + `<birthTime value="19600606"/>`: false,
+		born: false,
 	} {
 		_, err := readText(t, head+attached(`<ClinicalDocument xmlns="urn:hl7-org:v3"><id root="2.25.1"/><recordTarget><patientRole><patient>`+
 			patient+"</patient></patientRole></recordTarget></ClinicalDocument>"))

@@ -53,18 +53,18 @@ func (s *Service) idsOf(ctx context.Context, e exam) (ids []catalog.PatientKey, 
 // subjectOf returns the zero subject if a message describes nobody, or the person of the images.
 func (s *Service) subjectOf(ctx context.Context, a address, e exam) (subject, error) {
 	p, ownID := a.Person, e.move == "" && slices.Contains(a.Patients, e.stored.PatientKey)
-	onlyID := !ownID && !p.traits().Known() || p.Name == "" && e.served.PatientKey == e.stored.PatientKey
-	if onlyID || p.traits().Alike(e.is.traits()) && !p.traits().Alike(e.was.traits()) {
+	onlyID := !ownID && !e.rule.Knows(p.traits()) || p.Name == "" && e.served.PatientKey == e.stored.PatientKey
+	if onlyID || e.rule.Same(p.traits(), e.is.traits()) && !e.rule.Same(p.traits(), e.was.traits()) {
 		p = e.is
 	}
 	said, was := p.traits(), e.was.traits()
-	if !said.Known() || said.Alike(was) || ownID && was.Known() && !said.Contradicts(was) {
+	if !e.rule.Knows(said) || e.rule.Same(said, was) || ownID && e.rule.Knows(was) && !e.rule.Conflict(said, was) {
 		return subject{}, nil
 	}
 	about := s.sealPerson(a.Message, p)
 	if ownID {
 		about.basis, about.id = basisRenamed, s.sealID(about.salt, e.stored.PatientKey)
-		if !e.is.traits().Known() {
+		if !e.rule.Knows(e.is.traits()) {
 			about.basis = basisUnnamed
 		}
 		return about, nil
@@ -87,7 +87,7 @@ func (s *Service) describesAnother(ctx context.Context, v Version, e exam) (bool
 	switch {
 	case sameID && about.basis == basisOtherID:
 		return false, err
-	case !e.is.traits().Known():
+	case !e.rule.Knows(e.is.traits()):
 		return about.basis != basisUnnamed, err
 	case about.born == "" || now.born == "":
 		return about.name != now.name, err

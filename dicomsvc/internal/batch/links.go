@@ -45,7 +45,7 @@ func (s *Service) Links(ctx context.Context, p catalog.Principal, id, base strin
 	}
 	groups := slices.Collect(slices.Chunk(list, share.StudiesMax))
 	if !q.MixPatients {
-		groups = byPatient(list, share.StudiesMax)
+		groups = byPatient(catalog.RuleOf(s.cfg.Catalog), list, share.StudiesMax)
 	}
 	links := []Link{}
 	var ended []*item
@@ -97,14 +97,14 @@ func (s *Service) shareable(ctx context.Context, p catalog.Principal, h *head) (
 }
 
 // byPatient divides studies into groups of at most size that have one patient each. Studies without
-// a Patient ID stay apart, and so do different people under one ID.
-func byPatient(list []*item, size int) (groups [][]*item) {
+// a real Patient ID stay apart, and so do those under one ID that are not the same person's.
+func byPatient(rule catalog.Rule, list []*item, size int) (groups [][]*item) {
 	known := map[catalog.PatientKey][]int{} // indexes of groups
 	for _, it := range list {
 		key := it.Holder.Patient
-		differs := func(other *item) bool { return other.Holder.Traits.Contradicts(it.Holder.Traits) }
+		differs := func(other *item) bool { return !rule.Same(other.Holder.Traits, it.Holder.Traits) }
 		fits := func(g int) bool { return len(groups[g]) < size && !slices.ContainsFunc(groups[g], differs) }
-		if i := slices.IndexFunc(known[key], fits); i >= 0 && key.ID != "" {
+		if i := slices.IndexFunc(known[key], fits); i >= 0 && !catalog.PlaceholderID(key.ID) {
 			groups[known[key][i]] = append(groups[known[key][i]], it)
 		} else {
 			known[key], groups = append(known[key], len(groups)), append(groups, []*item{it})
@@ -130,7 +130,7 @@ func (s *Service) link(ctx context.Context, p catalog.Principal, h *head, group 
 			return Link{}, errors.Join(err, revoked)
 		}
 	}
-	if out.Patients = len(byPatient(group, len(group))); out.Patients == 1 {
+	if out.Patients = len(byPatient(catalog.RuleOf(s.cfg.Catalog), group, len(group))); out.Patients == 1 {
 		holder := group[0].Holder
 		out.PatientName, out.PatientID, out.Issuer = holder.Traits.Name, holder.Patient.ID, holder.Patient.Issuer
 	}

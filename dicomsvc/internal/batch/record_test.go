@@ -54,7 +54,7 @@ func TestAGroupNeverHasTwoPeople(t *testing.T) {
 		for i := range list {
 			list[i] = &item{Holder: people[dice.IntN(len(people))]}
 		}
-		groups := byPatient(list, 4)
+		groups := byPatient(catalog.Rule{}, list, 4)
 		for _, g := range groups {
 			if len(g) > 4 || slices.ContainsFunc(g, func(it *item) bool { return it.Holder != g[0].Holder }) {
 				t.Errorf("seed %d: a group of %d is mixed or too large", seed, len(g))

@@ -109,7 +109,7 @@ func (c comparer) judge(ctx context.Context, group []*step) (Doubt, error) {
 		}
 		d.People = append(d.People, p.people()...)
 	}
-	d.Kind = verdict(parties)
+	d.Kind = verdict(catalog.RuleOf(c.catalog), parties)
 	return d, nil
 }
 
@@ -179,13 +179,13 @@ func (p *party) people() (people []Person) {
 
 // verdict returns the kind of doubt, or "" if every two parties are alike. The absence of a
 // contradiction is not enough, because twins and namesakes do not contradict each other.
-func verdict(parties []party) (kind string) {
+func verdict(rule catalog.Rule, parties []party) (kind string) {
 	for i, a := range parties {
 		for _, b := range parties[:i] {
 			switch {
-			case !slices.ContainsFunc(a.traits, catalog.Traits.Known) || !slices.ContainsFunc(b.traits, catalog.Traits.Known):
+			case !slices.ContainsFunc(a.traits, rule.Knows) || !slices.ContainsFunc(b.traits, rule.Knows):
 				kind = Unverified
-			case anyPair(a, b, catalog.Traits.Contradicts) || !anyPair(a, b, catalog.Traits.Alike):
+			case anyPair(a, b, rule.Conflict) || !anyPair(a, b, rule.Same):
 				return Different
 			}
 		}

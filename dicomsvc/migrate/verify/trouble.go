@@ -29,7 +29,7 @@ var troubles = []Trouble{
 	{Kind: "id-taken", Advice: "The ring has these Patient IDs for other people. Give the source its own issuer before you start."},
 	{Kind: "shared-id", Advice: "The source has these Patient IDs with different names or birth dates. Check whether each is one person."},
 	{Kind: "uid-taken", Advice: "The ring has these Study Instance UIDs for other people. Correct one side before you start."},
-	{Kind: "no-id", Advice: "These studies have no Patient ID. After the copy, give each its patient with osteon study move."},
+	{Kind: "no-id", Advice: "These studies have no Patient ID, or a placeholder for one. After the copy, give each its patient with osteon study move."},
 	{Kind: "no-uid", Advice: "These studies have no usable UID and cannot be retrieved. Export them at the source, and import the files."},
 	{Kind: "already-here", Advice: "The ring has these studies. Only their missing instances are copied."},
 	{Kind: "no-date", Advice: "These studies have no valid date. They are copied last."},
@@ -38,26 +38,24 @@ var troubles = []Trouble{
 
 // A person is what tells two people with one ID apart.
 type person struct {
-	family, given, born string
-	reported            bool
+	catalog.Traits
+	reported bool
 }
 
 func personOf(set *dicom.Dataset) person {
-	alphabetic, _, _ := strings.Cut(set.String(dicom.PatientName), "=")
-	parts := strings.Split(alphabetic+"^", "^")
-	fold := func(name string) string { return strings.Clone(dicom.FoldName(strings.TrimSpace(name))) }
-	return person{family: fold(parts[0]), given: fold(parts[1]), born: strings.Clone(set.String(dicom.PatientBirthDate))}
-}
-
-// isOther reports whether q seems to be somebody else. A new family name alone does not count if
-// the birth date is the same.
-func (p person) isOther(q person) bool {
-	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
-	return differ(p.born, q.born) || differ(p.given, q.given) || differ(p.family, q.family) && (p.born == "" || q.born == "")
+	t := catalog.TraitsIn(set)
+	return person{Traits: catalog.Traits{Name: strings.Clone(t.Name), BirthDate: strings.Clone(t.BirthDate), Sex: strings.Clone(t.Sex)}}
 }
 
 func (p person) String() string {
-	return fmt.Sprintf("%s, born %s", cmp.Or(strings.TrimSpace(p.given+" "+p.family), "no name"), cmp.Or(p.born, unknown))
+	alphabetic, _, _ := strings.Cut(dicom.FoldName(p.Name), "=")
+	parts := strings.Split(alphabetic+"^", "^")
+	return fmt.Sprintf("%s, born %s", cmp.Or(strings.TrimSpace(parts[1]+" "+parts[0]), "no name"), cmp.Or(p.BirthDate, unknown))
+}
+
+// isOther reports whether the migration would ask if p and q are one person.
+func (c *checker) isOther(p, q person) bool {
+	return p.Traits != q.Traits && !catalog.RuleOf(c.cfg.Catalog).Same(p.Traits, q.Traits)
 }
 
 // A checker looks for trouble in the studies of a source.
@@ -76,9 +74,9 @@ func (c *checker) check(ctx context.Context, study listed, who person, instances
 	if instances == 0 {
 		c.note(ctx, "empty", study, "study "+study.uid)
 	}
-	if study.patient.ID == "" {
+	if catalog.PlaceholderID(study.patient.ID) {
 		c.note(ctx, "no-id", study, "study "+study.uid)
-	} else if err := c.named.Add(append(study.fields(), who.family, who.given, who.born)...); err != nil {
+	} else if err := c.named.Add(append(study.fields(), who.Name, who.BirthDate, who.Sex)...); err != nil {
 		return err
 	}
 	if !dicom.UsableUID(study.uid) {
@@ -93,7 +91,7 @@ func (c *checker) check(ctx context.Context, study listed, who person, instances
 		return err
 	}
 	ours, err := decodePerson(held.PatientAttributes)
-	if ours.isOther(who) {
+	if c.isOther(ours, who) {
 		c.note(ctx, "uid-taken", study, fmt.Sprintf("study %s: %v at the source; %v here", study.uid, who, ours))
 	} else {
 		c.note(ctx, "already-here", study, "study "+study.uid)
@@ -115,7 +113,7 @@ func (c *checker) checkPatients(ctx context.Context, size int, tell func(Progres
 			if crc32.ChecksumIEEE([]byte(study.patient.ID))%passes != pass {
 				continue
 			}
-			if err := c.checkPatient(ctx, study, person{family: who[0], given: who[1], born: who[2]}); err != nil {
+			if err := c.checkPatient(ctx, study, person{Traits: catalog.Traits{Name: who[0], BirthDate: who[1], Sex: who[2]}}); err != nil {
 				return 0, err
 			}
 			at.Done++
@@ -129,11 +127,12 @@ func (c *checker) checkPatients(ctx context.Context, size int, tell func(Progres
 
 func (c *checker) checkPatient(ctx context.Context, study listed, who person) error {
 	if first, seen := c.people[study.patient]; seen {
-		if !first.reported && first.isOther(who) {
+		if !first.reported && c.isOther(first, who) {
 			first.reported = true
 			c.note(ctx, "shared-id", study, fmt.Sprintf("ID %s: %v; %v", study.patient.ID, first, who))
 		}
-		c.people[study.patient] = person{cmp.Or(first.family, who.family), cmp.Or(first.given, who.given), cmp.Or(first.born, who.born), first.reported}
+		first.BirthDate, first.Sex = cmp.Or(first.BirthDate, who.BirthDate), cmp.Or(first.Sex, who.Sex)
+		c.people[study.patient] = first
 		return nil
 	}
 	c.people[study.patient] = who
@@ -149,7 +148,7 @@ func (c *checker) checkPatient(ctx context.Context, study listed, who person) er
 		return err
 	}
 	ours, err := decodePerson(attributes)
-	if ours.isOther(who) {
+	if c.isOther(ours, who) {
 		c.note(ctx, "id-taken", study, fmt.Sprintf("ID %s: %v at the source; %v here", study.patient.ID, who, ours))
 	}
 	return err

@@ -20,7 +20,7 @@ func TestPassesFindTheSamePatients(t *testing.T) {
 	defer c.named.Close()
 	for i := range 130 { // the last 30 studies are of other people
 		study := listed{patient: catalog.PatientKey{ID: fmt.Sprint("P", i%50)}}
-		if err := c.named.Add(append(study.fields(), "doe", "ann", fmt.Sprint(19700101+i/100))...); err != nil {
+		if err := c.named.Add(append(study.fields(), "Roe^Ann", fmt.Sprint(19500304+i/100*210101), "F")...); err != nil {
 			t.Fatal(err)
 		}
 	}

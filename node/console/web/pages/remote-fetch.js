@@ -9,6 +9,7 @@ import { studyHref } from "../lib/route.js";
 import { banner, button, facts, linkButton, note, progress, toast } from "../lib/ui.js";
 import { alternatives, patientPicker } from "./curation/pick.js";
 import { nameOf, patientLabel, sexOf, studyLabel } from "./curation/shared.js";
+import { compare } from "./import/target.js";
 
 /** @import {Schemas} from "../lib/api.js" */
 /** @import {Content} from "../lib/dom.js" */
@@ -65,9 +66,10 @@ async function askAndFetch(title, match) {
   };
   const submit = async () => {
     const filing = owner?.read() ?? (filed?.patient && !filed.alike ? { patient: exact(filed.patient) } : {});
-    if (filing.patient && !(await isSamePerson(match, filing.patient))) return false;
+    const consent = filing.patient ? await confirmPerson(match, filing.patient) : {};
+    if (!consent) return false;
     fill(status, loading(`Waiting for ${title}…`));
-    const end = await fetchStudy(title, { study: match.study, ...filing }, closing.signal, show)
+    const end = await fetchStudy(title, { study: match.study, ...filing, ...consent }, closing.signal, show)
       .finally(() => fill(status));
     if (!end.unproven) match.instances = match.here;
     toast([`Fetched ${count(end.received, "file")} from ${title}.`,
@@ -141,27 +143,28 @@ function ownerChoice({ ours, apart }) {
 }
 
 /**
- * Asks once more if the chosen patient has another date of birth or sex.
+ * Asks once more unless the node finds that the study is the chosen patient's.
  * @param {Match} match
  * @param {string} id
- * @returns {Promise<boolean>}
+ * @returns {Promise<{same_person?: boolean} | null>} the user's consent, or null if they decline
  */
-async function isSamePerson(match, id) {
-  if (match.ours?.alike && patientLabel(match.ours.patient) === patientLabel(id)) return true;
+async function confirmPerson(match, id) {
+  const [{ verdict, why }] = await compare({ patient: id }, [match]);
+  if (verdict === "same") return {};
   const { values } = await get("/api/v1/patient", { query: { id } });
   const chosen = { birth_date: values?.PatientBirthDate ?? "", sex: values?.PatientSex ?? "" };
-  if (match.birth_date && chosen.birth_date === match.birth_date && chosen.sex === match.sex) return true;
-  return formDialog({
-    title: "The date of birth or the sex differs, or is missing", verb: "It is the same person", danger: true, submit: () => true,
-    content: facts([
+  const isAgreed = await formDialog({
+    title: "This may be another person", verb: "It is the same person", danger: true, submit: () => true,
+    content: [h("p", null, why), facts([
       ["Patient there", theirs(match)], ["Our patient", `${nameOf(values?.PatientName)} · ${particulars(id, chosen)}`],
-    ]),
+    ])],
   });
+  return isAgreed ? { same_person: true } : null;
 }
 
 /**
  * @param {string} title
- * @param {Filing & {study: string}} request
+ * @param {Filing & {study: string, same_person?: boolean}} request
  * @param {AbortSignal} signal
  * @param {(line: Line) => void} show
  * @returns {Promise<Line>} the last line; it throws if a file is still missing

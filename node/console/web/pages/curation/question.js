@@ -135,7 +135,7 @@ export function questionPage(id, signal) {
       return doubtBody(question.id, question.doubt);
     }
     const kind = kinds[question.kind] ?? kinds.digest;
-    header.replaceWith(header = pageHeader(kind.title, { back, lead: kind.lead }));
+    header.replaceWith(header = pageHeader(kind.title, { back, lead: [kind.lead, question.why].filter(Boolean).join(" ") }));
     return [
       card({}, context(question, studies)),
       card({ title: kind.columns[0] ? "What differs" : "What arrived" }, differences(question, kind)),

@@ -28,7 +28,8 @@ export function importForm(contents, signal, start, cancel, chosen = () => conte
     problem.hidden = true;
     try {
       const target = chooser.read();
-      if (!target || await confirmTarget(target, chosen(), signal)) start({ ...target });
+      const confirmed = target ? await confirmTarget(target, chosen(), signal) : {};
+      if (confirmed) start({ ...confirmed });
     } catch (error) {
       if (isAbort(error)) return;
       fill(problem, banner("bad", "Nothing was imported", h("p", null, messageOf(error))));

@@ -113,8 +113,9 @@ function review(upload, signal) {
    * @param {string[]} documents
    */
   async function accept(query, studies, documents) {
+    const { same_person: consent, ...address } = query;
     const lines = await follow("Importing", "Stay on this page until the import ends.",
-      send("POST", "/api/v1/uploads/{id}/accept", { studies, documents }, { path, query, signal }));
+      send("POST", "/api/v1/uploads/{id}/accept", { studies, documents, same_person: Boolean(consent) }, { path, query: address, signal }));
     if (signal.aborted) toast("The import stopped when you left its page. Open the upload again to finish.", "bad");
     if (!lines) return;
     const kept = await current();

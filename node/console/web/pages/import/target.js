@@ -4,7 +4,7 @@ import { send } from "../../lib/api.js";
 import { formDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { field, input } from "../../lib/form.js";
-import { count, number } from "../../lib/format.js";
+import { number } from "../../lib/format.js";
 import { may } from "../../lib/session.js";
 import { banner, facts, note, table } from "../../lib/ui.js";
 import { alternatives, patientPicker, studyPicker } from "../curation/pick.js";
@@ -13,7 +13,9 @@ import { groups, identity } from "./views.js";
 
 /** @import {Line} from "./upload.js" */
 
-/** @typedef {{patient?: string, study?: string, order?: string}} Target */
+/** @typedef {{patient?: string, study?: string, order?: string, same_person?: string}} Target */
+
+const doubtsShownMax = 10;
 
 /**
  * @param {{images: Line[], documents: Line[], upload?: {patient?: string}}} contents the patient
@@ -67,20 +69,15 @@ export function targetChooser({ images, documents, upload }) {
  * @param {Target} target
  * @param {Line[]} images
  * @param {AbortSignal} signal
- * @returns {Promise<boolean>} whether the user agrees
+ * @returns {Promise<Target | null>} the target with the user's consent, or null if they disagree
  */
 export async function confirmTarget(target, images, signal) {
   /** @type {Partial<Line>} */
   const local = await (await send("GET", "/api/v1/import/target", null, { query: target, signal }).catch(plainly)).json();
-  const people = groups(images, (line) => [line.patient, line.patient_name, line.birth_date]);
-  const differs = (/** @type {"birth_date" | "sex"} */ key) =>
-    images.some((line) => line[key] && local[key] && line[key] !== local[key]);
-  const doubts = [
-    people.length > 1 && `The files name ${count(people.length, "patient")}. All of them would be filed under this one.`,
-    differs("birth_date") && "The date of birth in the files is not that of the local patient.",
-    differs("sex") && "The sex in the files is not that of the local patient.",
-  ].filter(Boolean);
-  return formDialog({
+  const people = groups(images, (line) => [line.patient_name, line.birth_date, line.sex]);
+  const verdicts = await compare(target, people.map(([line]) => line), signal);
+  const doubts = people.flatMap(([line], i) => verdicts[i].verdict === "same" ? [] : [`${nameOf(line.patient_name)}: ${verdicts[i].why}`]);
+  const isAgreed = await formDialog({
     title: "File under this patient?",
     verb: doubts.length > 0 ? "Import anyway" : "Import",
     danger: doubts.length > 0,
@@ -95,7 +92,20 @@ export async function confirmTarget(target, images, signal) {
         { title: "The files say", class: "wraps", cell: ([l]) => [nameOf(l.patient_name), note(identity(l))] },
         { title: "Files", class: "end", cell: (all) => number(all.length) },
       ])),
-      doubts.length > 0 && banner("warn", "This may be another person", doubts.map((doubt) => h("p", null, doubt))),
+      doubts.length > 0 && banner("warn", "This may be another person", doubts.slice(0, doubtsShownMax).map((doubt) => h("p", null, doubt))),
     ],
   });
+  return isAgreed ? { ...target, ...(verdicts.some((v) => v.needs_consent) && { same_person: "true" }) } : null;
+}
+
+/**
+ * Asks the node whether some people are the patient of a target.
+ * @param {Target} target
+ * @param {{patient_name?: string, birth_date?: string, sex?: string}[]} people
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{verdict: string, why: string, needs_consent?: boolean}[]>}
+ */
+export async function compare(target, people, signal) {
+  const subjects = people.map((p) => ({ patient_name: p.patient_name, birth_date: p.birth_date, sex: p.sex }));
+  return (await send("POST", "/api/v1/import/compare", subjects, { query: target, signal }).catch(plainly)).json();
 }

@@ -1,0 +1,101 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// This file compares the person in a file with the patient who is to get it.
+
+// A Likeness says whether a file describes the chosen patient.
+type Likeness struct {
+	// Verdict is same, different or unsure, and Why gives the evidence.
+	Verdict string `json:"verdict"`
+	Why     string `json:"why"`
+	// NeedsConsent is set if something speaks against one person, so that the import needs same_person.
+	NeedsConsent bool `json:"needs_consent,omitempty"`
+}
+
+// Compare returns the Likeness of each subject with the patient of an address. Errors: those of Resolve.
+func (s *Service) Compare(ctx context.Context, p catalog.Principal, a Address, subjects []Subject) ([]Likeness, error) {
+	t, err := s.Resolve(ctx, p, a)
+	if err != nil {
+		return nil, err
+	}
+	rule, list := catalog.RuleOf(s.cfg.Catalog), make([]Likeness, len(subjects))
+	for i, subject := range subjects {
+		c := rule.Compare(subject.traits(), t.traits())
+		list[i] = Likeness{c.Verdict.String(), c.Why(), c.Conflicts}
+	}
+	return list, nil
+}
+
+// Admit returns status.ErrConflict if a study describes another person than the patient who is to get
+// it. If the caller has confirmed that they are one, it records that in the audit log instead.
+func (s *Service) Admit(ctx context.Context, p catalog.Principal, study string, own catalog.Traits, to Identity, isConfirmed bool) error {
+	compared := catalog.RuleOf(s.cfg.Catalog).Compare(own, to.Traits)
+	if !compared.Conflicts {
+		return nil
+	}
+	if !isConfirmed {
+		return fmt.Errorf("%w: %s", status.ErrConflict, otherPerson(compared))
+	}
+	action := access.Store // whoever may import or fetch may also confirm
+	if s.cfg.Guard.Permits(p, access.Curate) {
+		action = access.Curate
+	}
+	c, err := s.cfg.Guard.Begin(p, action)
+	c.Operation, c.Study, c.Patient = "confirm that an outside study is the patient's", study, to.PatientKey
+	c.End(ctx, err)
+	return err
+}
+
+func otherPerson(c catalog.Comparison) string {
+	return "the study may be another person's than the chosen patient's. " + c.Why() +
+		" Choose the right patient, or confirm with --same-person (same_person in the API)"
+}
+
+// checkPatient refuses to split a study between two patients, and to give another person's file to the
+// chosen patient. It returns a warning if the file may go to another person.
+func (r *run) checkPatient(ctx context.Context, header *dicom.Dataset, held holding) (warning string, err error) {
+	own, rule := subjectOf(header), catalog.RuleOf(r.cfg.Catalog)
+	if t := r.target; t != nil {
+		switch compared := rule.Compare(own.traits(), t.traits()); {
+		case t.key.ID == "":
+			return "", errors.New("the named study has no patient ID to file this study under; name a patient")
+		case held.study != nil && held.study.PatientKey != t.key && r.isOutside:
+			return "", errTakenUID
+		case held.study != nil && held.study.PatientKey != t.key:
+			return "", errors.New("the archive has this study under another patient; move it with osteon study move")
+		case compared.IsSame():
+			return "", nil
+		case !compared.Conflicts:
+			return "the file says too little to show that it is the chosen patient's", nil
+		case r.preview:
+		case !r.isConfirmed:
+			return "", errors.New(otherPerson(compared))
+		default:
+			if _, isRecorded := r.confirmed.LoadOrStore(own.Study, true); !isRecorded {
+				err = r.Admit(ctx, r.who, own.Study, own.traits(), Identity{t.key, t.traits()}, true)
+			}
+		}
+		return "the file describes another person than the chosen patient", err
+	}
+	key := patientOf(header)
+	if catalog.PlaceholderID(key.ID) || held.study != nil || !r.cfg.Guard.PermitsAll(r.who, access.Query) {
+		return "", nil
+	}
+	key.Issuer = cmp.Or(key.Issuer, r.cfg.Issuer)
+	local, err := r.localTraits(ctx, key)
+	if err != nil || !rule.Conflict(own.traits(), local) {
+		return "", err
+	}
+	return "a patient in the archive has the same ID, and seems to be another person", nil
+}
