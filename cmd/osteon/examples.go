@@ -172,6 +172,9 @@ var examples = map[string][]example{
 	"patient unlink": {
 		{"Separate two people who were linked in error.", `osteon patient unlink 'P1001^^^NORTH' 'S208^^^SOUTH' --reason twins`},
 	},
+	"patient placeholders": {
+		{"Name the aliases and the birth date of unidentified patients.", `osteon patient placeholders --name 'TRIAGE^*' --birth-date 1999-12-31`},
+	},
 	"patient correct": {
 		{"Correct a birth date.", `osteon patient correct P1001 --set PatientBirthDate=19700131 --reason "typing error"`},
 		{"Preview the correction of a name.", `osteon patient correct P1001 --set 'PatientName=DOE^JANE' --reason "name changed" --dry-run`},

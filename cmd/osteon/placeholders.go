@@ -11,7 +11,7 @@ import (
 )
 
 type placeholdersCmd struct {
-	Name      []string `help:"A name that unidentified patients get, such as 'ER^*'. Repeat the flag for each. Replaces the earlier names." sep:"none" placeholder:"NAME"`
+	Name      []string `help:"A name that unidentified patients get, such as 'TRIAGE^*'. Repeat the flag for each. Replaces the earlier names." sep:"none" placeholder:"NAME"`
 	BirthDate []string `help:"A birth date that stands for unknown, such as 1999-12-31 or '*-07-01'. Replaces the earlier dates." placeholder:"DATE"`
 	Clear     bool     `help:"First remove all earlier names and dates."`
 }

@@ -69,9 +69,16 @@ func accepted(c catalog.Claim) bool { return c.Doubt.Kind == 0 }
 // patient registry. The error wraps catalog.ErrNotFound if neither knows the patient.
 func (s *Service) acceptedPatient(ctx context.Context, key catalog.PatientKey) ([]byte, error) {
 	claims, err := s.catalog.Claims(ctx, key)
-	if err == nil && slices.ContainsFunc(claims, accepted) {
-		_, known, err := s.catalog.Patient(ctx, key)
-		return known, err
+	if i := slices.IndexFunc(claims, accepted); i >= 0 && err == nil {
+		if !slices.ContainsFunc(claims, func(c catalog.Claim) bool { return !accepted(c) }) {
+			_, known, err := s.catalog.Patient(ctx, key)
+			return known, err
+		}
+		study, err := s.catalog.Study(ctx, claims[i].Doubt.Study) // the patient's own row may be a stranger's
+		if err != nil {
+			return nil, err
+		}
+		return study.PatientAttributes, nil
 	}
 	var registered catalog.Traits
 	if err == nil && s.cfg.Identities != nil {

@@ -103,11 +103,11 @@ func (s *Service) walkForNewRule(ctx context.Context, saved catalog.Checked) (ca
 	if err != nil && !status.IsNotFound(err) {
 		return saved, err
 	}
-	if was >= ruleVersion || !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+	if was >= setting.IdentityRuleVersion || !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
 		return saved, nil
 	}
 	saved.Walk, saved.Study = catalog.WalkAfterUpgrade, ""
-	return saved, s.propose(ctx, setting.IdentityRule.Put(ruleVersion), saved)
+	return saved, s.propose(ctx, setting.IdentityRule.Put(setting.IdentityRuleVersion), saved)
 }
 
 func (s *Service) propose(ctx context.Context, commands ...catalog.Command) error {
@@ -171,8 +171,8 @@ func (s *Service) Screen(ctx context.Context, study string) ([]Verdict, error) {
 }
 
 // Identified accepts the studies of a patient that still wait for a name, because a sender is about to
-// give one. If some study is in question, the ID may have been used twice. It then accepts none, and
-// returns false.
+// give one. If some are in question or of another visit, the ID may have been used twice. It then
+// accepts none, and returns false.
 func (s *Service) Identified(ctx context.Context, key catalog.PatientKey) (bool, error) {
 	claims, err := s.cfg.Catalog.Claims(ctx, key)
 	rule := s.Rule()
@@ -184,7 +184,10 @@ func (s *Service) Identified(ctx context.Context, key catalog.PatientKey) (bool,
 	list, err := s.Screen(ctx, claims[i].Doubt.Study)
 	var commands []catalog.Command
 	for _, v := range list {
-		if d := v.Claim.Doubt; v.Kind != 0 && rule.IsProvisional(v.Claim.Own) {
+		first := claims[i].Exam()
+		isOtherVisit := v.Claim.Doubt.At.IsZero() && isWaiting(v.Claim) &&
+			!rule.CompareExams(first, catalog.Exam{Traits: first.Traits, Date: v.Claim.Date}).IsSame()
+		if d := v.Claim.Doubt; isOtherVisit || v.Kind != 0 && rule.IsProvisional(v.Claim.Own) {
 			return false, err
 		} else if v.Kind == 0 && d.At.IsZero() && isWaiting(v.Claim) {
 			commands = append(commands, catalog.Doubt{Study: d.Study, Move: d.Move})

@@ -34,8 +34,6 @@ const (
 	unsavedMax = 256
 	// witnessesMax bounds the descriptions of one patient with which a study is compared.
 	witnessesMax = 16
-	// ruleVersion is raised when the rule has become stricter. Each ring then checks its studies again.
-	ruleVersion = 1
 	// erasureEvery is how often a node looks for erased studies.
 	erasureEvery = 2 * time.Second
 	// removedAtOnce bounds the removals in one proposal.

@@ -63,8 +63,8 @@ func (w *witnesses) hear(t catalog.Traits) hearing {
 
 // cameAlike reports whether an accepted study came under the same ID and description as c.
 func (w *witnesses) cameAlike(c catalog.Claim) bool {
-	return slices.ContainsFunc(w.studies, func(other catalog.Claim) bool {
-		return other.Named == c.Named && other.Own == c.Own && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
+	return slices.ContainsFunc(c.Forerunners(w.studies), func(other catalog.Claim) bool {
+		return other.Own == c.Own && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
 	})
 }
 
@@ -74,8 +74,8 @@ func (w *witnesses) otherVisit(c catalog.Claim) (h hearing) {
 	if !w.rule.IsAlias(c.Own) {
 		return h
 	}
-	for _, other := range w.studies {
-		if other.Named != c.Named || !w.rule.IsAlias(other.Own) {
+	for _, other := range c.Forerunners(w.studies) {
+		if !w.rule.IsAlias(other.Own) {
 			continue
 		}
 		compared := w.rule.CompareExams(c.Exam(), other.Exam())
@@ -108,10 +108,14 @@ func (w *witnesses) judge(c catalog.Claim) Verdict {
 // judgeDoubted ends a doubt only on evidence, because what the study contradicted may just be missing,
 // as during a restore.
 func (w *witnesses) judgeDoubted(c catalog.Claim) Verdict {
-	if !w.hear(c.Filed).conflicts && c.Own != c.Filed && w.cameAlike(c) {
+	filed := w.hear(c.Filed)
+	if !filed.conflicts && c.Own != c.Filed && w.cameAlike(c) {
 		return verdictOn(c, hearing{}, false)
 	}
 	h := w.hear(c.Own)
+	if filed.conflicts && !h.conflicts { // or the next check would doubt it again
+		h = filed
+	}
 	if visit := w.otherVisit(c); visit.conflicts {
 		h = visit
 	}

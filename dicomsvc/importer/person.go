@@ -19,7 +19,7 @@ type Likeness struct {
 	// Verdict is same, different or unsure, and Why gives the evidence.
 	Verdict string `json:"verdict"`
 	Why     string `json:"why"`
-	// NeedsConsent is set if something speaks against one person, so that the import needs same_person.
+	// NeedsConsent is set unless the verdict is same. The import then needs same_person.
 	NeedsConsent bool `json:"needs_consent,omitempty"`
 }
 
@@ -32,16 +32,16 @@ func (s *Service) Compare(ctx context.Context, p catalog.Principal, a Address, s
 	rule, list := catalog.RuleOf(s.cfg.Catalog), make([]Likeness, len(subjects))
 	for i, subject := range subjects {
 		c := rule.Compare(subject.traits(), t.traits())
-		list[i] = Likeness{c.Verdict.String(), c.Why(), c.Conflicts}
+		list[i] = Likeness{c.Verdict.String(), c.Why(), !c.IsSame()}
 	}
 	return list, nil
 }
 
-// Admit returns status.ErrConflict if a study describes another person than the patient who is to get
+// Admit returns status.ErrConflict unless a study describes the patient who is to get
 // it. If the caller has confirmed that they are one, it records that in the audit log instead.
 func (s *Service) Admit(ctx context.Context, p catalog.Principal, study string, own catalog.Traits, to Identity, isConfirmed bool) error {
 	compared := catalog.RuleOf(s.cfg.Catalog).Compare(own, to.Traits)
-	if !compared.Conflicts {
+	if compared.IsSame() {
 		return nil
 	}
 	if !isConfirmed {
@@ -76,8 +76,6 @@ func (r *run) checkPatient(ctx context.Context, header *dicom.Dataset, held hold
 			return "", errors.New("the archive has this study under another patient; move it with osteon study move")
 		case compared.IsSame():
 			return "", nil
-		case !compared.Conflicts:
-			return "the file says too little to show that it is the chosen patient's", nil
 		case r.preview:
 		case !r.isConfirmed:
 			return "", errors.New(otherPerson(compared))
@@ -86,7 +84,7 @@ func (r *run) checkPatient(ctx context.Context, header *dicom.Dataset, held hold
 				err = r.Admit(ctx, r.who, own.Study, own.traits(), Identity{t.key, t.traits()}, true)
 			}
 		}
-		return "the file describes another person than the chosen patient", err
+		return "the file may be another person's than the chosen patient's", err
 	}
 	key := patientOf(header)
 	if catalog.PlaceholderID(key.ID) || held.study != nil || !r.cfg.Guard.PermitsAll(r.who, access.Query) {

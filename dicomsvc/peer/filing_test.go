@@ -132,7 +132,8 @@ func TestAFetchedFileHasItsPatientFromTheStart(t *testing.T) {
 		a.expect("/corrections", ask(2, `,"kind":"study move","to":"8^^^N","why":"test"`), "200 ")
 		a.expect(route, ask(2, ""), "another name or birth date")
 		a.expect(route, ask(2, `,"patient":"7^^^N"`), "already here under another patient")
-		a.expect(route, ask(2, `,"patient":"8^^^N"`), `"received":1`)
+		a.expect(route, ask(2, `,"patient":"8^^^N"`), "may be another person")
+		a.expect(route, ask(2, `,"patient":"8^^^N","same_person":true`), `"received":1`)
 		a.expectFiles(2, "7/FROM-OLD 7/FROM-OLD")
 
 		a.expect(route, ask(3, `,"apart":true`), "names another patient than its study")
@@ -140,9 +141,9 @@ func TestAFetchedFileHasItsPatientFromTheStart(t *testing.T) {
 		a.expect(route, ask(4, `,"apart":true`), end)
 		a.expectFiles(4, "7/FROM-OLD-2")
 
-		cancelled(ask(5, `,"patient":"8^^^N"`))
+		cancelled(ask(5, `,"patient":"8^^^N","same_person":true`))
 		a.expectFiles(5, "8/N")
-		a.expect(route, ask(5, `,"patient":"8^^^N"`), end)
+		a.expect(route, ask(5, `,"patient":"8^^^N","same_person":true`), end)
 		a.expectFiles(5, "8/N 8/N")
 
 		a.expect("/corrections", `{"kind":"patient merge","patient":"7^^^FROM-OLD","to":"8^^^N","why":"test"}`, "200 ")

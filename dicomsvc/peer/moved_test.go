@@ -199,7 +199,7 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		ring, old, do, fetch, send, setClocks := a.ring, a.old, a.do, a.fetch, a.send, a.setClocks
 		const end, refused = `"end":true`, "names another patient than its study"
 
-		first := of(0, ann("1"), person{"1", "ROE^ANNE", "19500203"}, ann("1"))
+		first := of(0, ann("1"), person{"1", "ROW^ANN", "19500203"}, ann("1"))
 		do(setting.Edition.Put(catalog.EditionRecords - 1))
 		fetch(first, "", "osteon upgrade finalize", "")
 		do(setting.Edition.Put(catalog.EditionRecords))
@@ -207,7 +207,7 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		fetch(of(1, ann("2"), bob("2")), "", refused, "")
 		fetch(of(2, ann(""), bob("5")), "", refused, "")
 		fetch(of(3, bob("1"), ann("1"), bob("1"), ann("9")), `,"apart":true`, refused, "1/FROM-OLD")
-		fetch(of(4, bob("4"), bob("4")), `,"patient":"1^^^N"`, end, "1/N")
+		fetch(of(4, bob("4"), bob("4")), `,"patient":"1^^^N","same_person":true`, end, "1/N")
 
 		// Some archives store under a second title.
 		s := of(5, bob("1"), bob("1"))
@@ -236,7 +236,7 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		old.study.Store(&s)
 		a.expect("/ae/OLD/fetch", `{"study":"2.25.1007"}`, "has not finished")
 		a.expectFiles(7, "")
-		fetch(s, `,"patient":"1^^^N"`, end, "1/N")
+		fetch(s, `,"patient":"1^^^N","same_person":true`, end, "1/N")
 
 		// A long fetch keeps its choice, and leaves other studies alone.
 		s = of(12, bob("12"), bob("12"))
@@ -252,7 +252,7 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 			send("CT", newSeries(12, ann("1")), true)
 			send("OLD", movedStudy{number: 13, files: []person{ann("1")}, namesOriginator: true}, true)
 		}
-		fetch(s, `,"patient":"1^^^N"`, end, "1/N 1/N")
+		fetch(s, `,"patient":"1^^^N","same_person":true`, end, "1/N 1/N")
 
 		ring.Net.Isolate("c")
 		fetch(of(8, ann("8"), bob("8")), "", "osteon status", "")

@@ -67,7 +67,7 @@ func TestTheLateFilesOfACMoveAreRefused(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		a.fetch(s, `,"patient":"1^^^N"`, "an erasure", "")
+		a.fetch(s, `,"patient":"1^^^N","same_person":true`, "an erasure", "")
 		for w, err := range n.Member().Catalog().Records(a.Context(), catalog.WorkMigration, "", "") {
 			text := w.Key + w.Index + string(w.Body)
 			if err != nil || strings.Contains(text, "2.25.") || strings.Contains(text, "PID7") {

@@ -250,14 +250,21 @@ func (s *Uploads) studiesOfOnePatient(ctx context.Context, u *upload) ([]string,
 		return nil, err
 	}
 	rule, studies, isSeveral := catalog.RuleOf(s.cfg.Catalog), map[string]bool{}, false
-	var people []catalog.Traits
+	type person struct {
+		id string
+		catalog.Traits
+	}
+	var people []person
 	err = s.importer.Inspect(ctx, req, func(r importer.Result) {
 		if r.Study == "" || u.isErased(r.Study) || isSeveral {
 			return
 		}
-		own := catalog.Traits{Name: r.PatientName, BirthDate: r.BirthDate, Sex: r.Sex}
+		own := person{r.Patient, catalog.Traits{Name: r.PatientName, BirthDate: r.BirthDate, Sex: r.Sex}}
+		isOther := func(other person) bool {
+			return !rule.Same(own.Traits, other.Traits) || own.id != other.id && !rule.Compare(own.Traits, other.Traits).IsCertain()
+		}
 		if studies[r.Study] = true; !slices.Contains(people, own) {
-			isSeveral = len(people) == descriptionsMax || slices.ContainsFunc(people, func(other catalog.Traits) bool { return !rule.Same(own, other) })
+			isSeveral = len(people) == descriptionsMax || slices.ContainsFunc(people, isOther)
 			people = append(people, own)
 		}
 	})

@@ -227,6 +227,9 @@ func (h *removalAPI) patientStudies(c call) ([]string, error) {
 // erasable returns the studies that the erasure of a patient names. A patient who is known only from
 // orders or messages has none.
 func (h *removalAPI) erasable(c call, key catalog.PatientKey) ([]string, error) {
+	if catalog.PlaceholderID(key.ID) {
+		return nil, fmt.Errorf("%w: many people get this placeholder for an ID; erase the person's studies with osteon study erase", config.ErrUsage)
+	}
 	h.curate.RaiseQuestions(c.ctx) // a stranger's unchecked study would put the uncopied ones in doubt
 	survivor, err1 := h.cat.Survivor(c.ctx, key)
 	stored, err2 := h.cat.StudiesOfPatient(c.ctx, key, catalog.MaxErasedStudies)

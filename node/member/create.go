@@ -123,6 +123,7 @@ func found(ctx context.Context, cfg config.Config, env config.Env, req CreateReq
 		setting.CAKey.Put(sealedKey),
 		setting.Survive.Put(cfg.Survive),
 		setting.Edition.Put(catalog.Edition),
+		setting.IdentityRule.Put(setting.IdentityRuleVersion),
 		setting.AllWrapped(),
 		setting.Dense.Put(setting.NewDenseJob(setting.DenseAfter, time.Time{})),
 	}

@@ -120,11 +120,11 @@ func (s *state) isUnproven(c Claim, patient *patientRow, _ bool) (bool, error) {
 	}
 	// A sender who has not heard of a correction describes the patient as the earlier studies did.
 	cameAlike := func(other Claim) bool {
-		return other.Named == c.Named && (other.Own == c.Own || !found[inConflict]) &&
+		return (other.Own == c.Own || !found[inConflict]) &&
 			s.relate(likeness{stated: c.Exam()}, likeness{stated: other.Exam()}) == onePerson
 	}
 	switch {
-	case found[onePerson] && !found[inConflict], isFirst && c.ByPerson, slices.ContainsFunc(others, cameAlike):
+	case found[onePerson] && !found[inConflict], isFirst && c.ByPerson, slices.ContainsFunc(c.Forerunners(others), cameAlike):
 		return false, nil
 	case found[inConflict] || !isRenamed:
 		return found[inConflict], nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -34,6 +35,18 @@ func (c Claim) Moved() bool { return c.Doubt.Move != [16]byte{} }
 
 // Exam returns the description that the study came with, and its date.
 func (c Claim) Exam() Exam { return Exam{c.Own, c.Date} }
+
+// Forerunners returns those of some accepted studies that show how a sender may still describe the
+// patient: they came under c's ID before its last correction. If none did, it returns the first to come.
+// A later one does not count, or an alias that is used every day would stay one patient's for ever.
+func (c Claim) Forerunners(accepted []Claim) []Claim {
+	list := slices.DeleteFunc(slices.Clone(accepted), func(other Claim) bool { return other.Named != c.Named })
+	isLate := func(other Claim) bool { return other.Own != other.Filed && other.First.After(other.corrected) }
+	if len(list) == 0 || slices.ContainsFunc(list, func(other Claim) bool { return !isLate(other) }) {
+		return slices.DeleteFunc(list, isLate)
+	}
+	return []Claim{slices.MinFunc(list, func(a, b Claim) int { return a.First.Compare(b.First) })}
+}
 
 func (c rulings) claim(study *studyRow) (Claim, error) {
 	was, _, err1 := c.received(study, true)

@@ -219,6 +219,9 @@ func (e *erasure) hasChanged(study *studyRow) (bool, error) {
 	if err != nil {
 		return false, e.fault(err)
 	}
+	if e.r.OfPerson && e.hasVerdicts() && e.namesNobody(e.r.Patient.ID) { // an earlier release took the request
+		return true, nil
+	}
 	if row == nil && !e.r.OfPerson {
 		return false, nil
 	}

@@ -209,6 +209,14 @@ func (s *state) judgeItems(items []AddItem) error {
 		if done[k] {
 			continue
 		}
+		study, err1 := s.study(it.StudyInstanceUID)
+		moves, err2 := s.unconfirmed(it.StudyInstanceUID)
+		if err := firstError(err1, err2); err != nil {
+			return err
+		}
+		if done[k] = study != nil && string(study.patientSet) == k.set && len(moves) == 0; done[k] { // it raises no question
+			continue
+		}
 		if err := s.addPending(items[i:i+1], func(VersionID) { done[k] = true }); err != nil {
 			return err
 		}

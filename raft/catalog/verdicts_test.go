@@ -43,7 +43,7 @@ func TestOnlyEdition7DoubtsATwinOnArrival(t *testing.T) {
 		w := newWard(t, edition)
 		w.arrive(ct(1, 1, 1), "100", olive)
 		w.rename(1, "100", "Ash^Olive")
-		w.want(w.arrive(ct(2, 1, 1), "100", Traits{"ASH^O", "20090605", ""}), "100", "Ash^Olive", 0)
+		w.want(w.arrive(ct(2, 1, 1), "100", Traits{"ASH^O", "20090506", ""}), "100", "Ash^Olive", 0)
 		w.want(w.arrive(ct(3, 1, 1), "100", petra), "100", []string{"Ash^Olive", petra.Name}[questions], questions)
 	}
 }

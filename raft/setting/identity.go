@@ -2,6 +2,9 @@ package setting
 
 import "osteon/raft/catalog"
 
+// IdentityRuleVersion is raised when the rule has become stricter. Each ring then checks its studies again.
+const IdentityRuleVersion = 1
+
 // These settings need catalog.EditionVerdicts.
 var (
 	// Placeholders holds the names and birth dates that the hospital gives to unidentified patients.

@@ -27,7 +27,7 @@ func requireOnePerson(ctx context.Context, cfg Config, from sources, target impo
 	}
 	list, err := cfg.Client.CompareImport(ctx, cfg.To, people)
 	if i := slices.IndexFunc(list, func(l importer.Likeness) bool { return l.NeedsConsent }); i >= 0 {
-		return fmt.Errorf("%w: the files describe another person (%s) than the chosen patient (%s), so nothing was stored. %s "+
+		return fmt.Errorf("%w: the files may be another person's (%s) than the chosen patient's (%s), so nothing was stored. %s "+
 			"Import each person's files under their own patient, or add --same-person if they are one",
 			term.ErrUsage, term.Escape(person(people[i])), term.Escape(person(target)), term.Escape(list[i].Why))
 	}

@@ -61,14 +61,15 @@ func testCopies(s site) {
 
 func testPeople(s site) {
 	cfg := Config{Client: admin.Dial(s.dir), Open: os.Open, To: toLocal.To, OnePerson: true}
-	files := map[string][]byte{"a": object(s.T, "ct-small.dcm", "12.1", "A", dicom.PatientName, "Ek^Jo")}
-	for _, other := range [][]any{{dicom.PatientName, "Ek^Al"}, {dicom.PatientName, "Ek^Jo", dicom.PatientBirthDate, "19990101"}} {
+	files := map[string][]byte{"a": object(s.T, "ct-small.dcm", "12.1", "A", dicom.PatientName, "Mueller^Jo")}
+	for _, other := range [][]any{{dicom.PatientName, "Mueller^Al"}, {dicom.PatientName, "Mueller^Jo", dicom.PatientBirthDate, "19990101"}} {
 		files["b"] = zipped(s.T, map[string][]byte{"b": object(s.T, "ct-small.dcm", "12.2", "B", other...)})
 		if _, err := Run(s.Context(), cfg, []string{folder(s.T, files)}); !errors.Is(err, term.ErrUsage) {
 			s.Errorf("%v: got %v", other, err)
 		}
+		s.run(Config{To: toLocal.To}, "0 0 0 0 1", folder(s.T, map[string][]byte{"b": files["b"]})) // the node refuses it too
 	}
-	files["b"] = object(s.T, "ct-small.dcm", "12.2", "B", dicom.PatientName, "EK^JO^^")
+	files["b"] = object(s.T, "ct-small.dcm", "12.2", "B", dicom.PatientName, "MULLER^JO^^")
 	s.run(cfg, "2 0 0 0 0", folder(s.T, files))
 }
 

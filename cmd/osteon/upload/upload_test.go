@@ -177,7 +177,7 @@ func TestImport(t *testing.T) {
 	}
 }
 
-var toLocal = Config{To: admin.ImportAddress{Patient: "L1"}}
+var toLocal = Config{To: admin.ImportAddress{Patient: "L1"}, SamePerson: true}
 
 func testDisc(s site) {
 	files := disc(s.T, "2")
@@ -296,7 +296,7 @@ func testOrder(s site) {
 	dir := folder(s.T, map[string][]byte{"letter.pdf": []byte(pdf), "image": object(s.T, "ct-small.dcm", "7.2", "OUT7")})
 	s.run(Config{DryRun: true, To: admin.ImportAddress{Patient: "W7"}}, "1 0 1 0 0", dir)
 	for _, want := range []string{"2 0 0 0 0", "0 2 0 0 0"} {
-		s.run(Config{To: admin.ImportAddress{Order: "A7"}}, want, filepath.Join(dir, "letter.pdf"), filepath.Join(dir, "image"))
+		s.run(Config{To: admin.ImportAddress{Order: "A7"}, SamePerson: true}, want, filepath.Join(dir, "letter.pdf"), filepath.Join(dir, "image"))
 	}
 	for _, study := range []string{"7.1", "7.2"} {
 		if d, _ := s.stored(study); d.String(dicom.PatientID) != "W7" || d.String(dicom.AccessionNumber) != "A7" {

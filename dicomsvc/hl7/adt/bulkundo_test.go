@@ -16,7 +16,8 @@ import (
 func newCuratedSite(t *testing.T) *site {
 	s := newSite(t)
 	guard := access.New(access.Config{Now: s.now, Recorder: access.LogRecorder{Log: s.cfg.Log, Hash: s.catalog.UIDHash}})
-	s.cfg.Curate = curate.New(curate.Config{Ring: s.cfg.Ring, Guard: guard, Catalog: s.catalog, Finder: query.NewFinder(guard, nil, nil), Identities: s.cfg.Identity})
+	s.cfg.Curate = curate.New(curate.Config{Ring: s.cfg.Ring, Guard: guard, Catalog: s.catalog, Finder: query.NewFinder(guard, nil, nil), Identities: s.cfg.Identity,
+		Now: s.now, Rand: s.cfg.Rand, Log: s.cfg.Log})
 	return s
 }
 

@@ -89,7 +89,7 @@ func (j *job) apart(ctx context.Context, p pair, pid Patient) (string, error) {
 	rule, stated := j.cfg.Identity.Rule(), traitsIn(pid.Values)
 	stated = completed(completed(stated, to), from)
 	for i, two := range [][2]catalog.Traits{{to, stated}, {from, stated}, {from, to}} {
-		if !rule.Identifies(two[0], two[1]) && (i == 0 || !rule.Identifies(two[1], two[0])) {
+		if !rule.Identifies(two[0], two[1]) && (i < 2 || !rule.Identifies(two[1], two[0])) {
 			return rule.Compare(two[0], two[1]).Why(), errors.Join(err1, err2, err3, err4)
 		}
 	}

@@ -18,8 +18,10 @@ func (j *job) update(ctx context.Context, p Patient) error {
 	if !slices.Contains(p.IDs, key) {
 		j.say("%s was merged into %s.", label(p.IDs[0]), label(key))
 	}
-	if ok, err := j.admitUpdate(ctx, key, p); !ok {
+	if ok, err := j.admitUpdate(ctx, key, p); err != nil {
 		return err
+	} else if !ok {
+		return j.noteRetired(ctx, key, p)
 	}
 	before, err := Current(ctx, j.cfg.Catalog.Reader, key)
 	if err != nil {
@@ -33,6 +35,20 @@ func (j *job) update(ctx context.Context, p Patient) error {
 		return err
 	}
 	return j.spread(ctx, r, p)
+}
+
+// noteRetired keeps an update that does not fit the survivor of a merge, but fits the merged patient whom
+// it names. The merge may be wrong, and the update then counts after the unmerge.
+func (j *job) noteRetired(ctx context.Context, survivor catalog.PatientKey, p Patient) error {
+	named, err := j.named(ctx, survivor, p)
+	if named == survivor || err != nil {
+		return err
+	}
+	was, err := Retired(ctx, j.cfg.Catalog.Reader, named)
+	if rule := j.cfg.Identity.Rule(); err == nil && rule.Knows(was) && rule.Same(was, completed(traitsIn(p.Values), was)) {
+		_, err = j.state(ctx, named, p, j.origin())
+	}
+	return err
 }
 
 // awaitAlias corrects a patient whom a message has just identified, even without a study. Images that

@@ -209,9 +209,9 @@ func TestEntriesFollowUpdatesAndMerges(t *testing.T) {
 	w := newWard(t)
 	w.send(orm, pid, "ORC|NW|PL1", "OBR|1")
 	w.send(orm, pid, "ORC|NW|PL2", "OBR|1")
-	w.send("ADT^A08", "PID|1||P1||Weiß^Anna")
+	w.send("ADT^A08", "PID|1||P1||Weiß^Anna||19700203")
 	w.wantFor([]catalog.Key{key(dicom.PatientName, "Wei*")}, "Weiß^Anna|19700203\nWeiß^Anna|19700203", dicom.PatientName, dicom.PatientBirthDate)
-	w.send("ADT^A40", "PID|1||P2||Roe^Anna", "MRG|P1")
+	w.send("ADT^A40", "PID|1||P2||Roe^Anna||19700203", "MRG|P1")
 	w.wantFor([]catalog.Key{key(dicom.PatientID, "P1")}, "", accession)
 	w.send(orm, "PID|1||P2", "ORC|CA|PL1")
 	w.send(orm, pid, "ORC|NW|PL3", "OBR|1")
@@ -230,8 +230,8 @@ func TestEntriesFollowCorrectionsOfPeople(t *testing.T) {
 	w.send(orm, pid, "ORC|NW|PL1", "OBR|1")
 	merge := w.send("ADT^A40", "PID|1||P2||Roe^Anna", "MRG|P1")
 	w.send(orm, pid, "ORC|NW|PL2", "OBR|1")
-	w.send("ADT^A08", "PID|1||P2||Roe^Anne")
-	w.want("P2|Roe^Anne\nP2|Roe^Anne", dicom.PatientID, dicom.PatientName)
+	w.send("ADT^A08", "PID|1||P2||Rowe^Anna")
+	w.want("P2|Rowe^Anna\nP2|Rowe^Anna", dicom.PatientID, dicom.PatientName)
 
 	list, err := w.archive.Curation().Corrections(t.Context(), system)
 	w.must(err)
@@ -253,8 +253,8 @@ func TestUpdateBringsBackNoRemovedEntry(t *testing.T) {
 	w := newWard(t)
 	w.send(omi, pid, "ORC|NW|PL1", "OBR|1", "IPC|A1||1.2.3|S1", "IPC|A1||1.2.3|S2")
 	w.must(w.archive.Workflow().RemoveWorklistItem(t.Context(), system, formerItem{"1.2.3", "S1"}.item()))
-	w.send("ADT^A08", `PID|1||P1||Weiß^Anna||""`)
-	w.want("S2|Weiß^Anna|", stepID, dicom.PatientName, dicom.PatientBirthDate)
+	w.send("ADT^A08", `PID|1||P1||Mueller^Anna||""`)
+	w.want("S2|Mueller^Anna|", stepID, dicom.PatientName, dicom.PatientBirthDate)
 }
 
 // An overlay that decoded the stored entries would allocate for each of them.

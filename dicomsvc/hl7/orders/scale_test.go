@@ -319,9 +319,9 @@ func BenchmarkQueryInBurst(b *testing.B) {
 
 func TestUnmergeWithoutStudiesReachesTheEntries(t *testing.T) {
 	w := indexedWard(t)
-	w.send(orm, "PID|1||P2||Roe^Anna", "ORC|NW|1", "OBR|1")
+	w.send(orm, "PID|1||P2||Roe^Anna||19500203", "ORC|NW|1", "OBR|1")
 	merge := w.send("ADT^A40", "PID|1||P2", "MRG|P1")
-	w.send("ADT^A08", "PID|1||P1||Poe^Anna")
+	w.send("ADT^A08", "PID|1||P1||Poe^Anna||19500203")
 	w.want("Poe^Anna", name)
 	_, err := w.archive.Curation().UndoCorrection(t.Context(), system, merge.Corrections[0], "two people")
 	w.must(errors.Join(err, w.svc.followChanged(t.Context())))

@@ -17,10 +17,10 @@ import (
 
 func TestUnmergeWithoutStudiesInBulk(t *testing.T) {
 	w, ctx := indexedWard(t), t.Context()
-	w.send(orm, "PID|1||P2||Roe^Anna", "ORC|NW|1", "OBR|1")
+	w.send(orm, "PID|1||P2||Roe^Anna||19500203", "ORC|NW|1", "OBR|1")
 	since := curate.Selection{Since: w.clock}
 	w.send("ADT^A40", "PID|1||P2", "MRG|P1")
-	w.send("ADT^A08", "PID|1||P1||Poe^Anna")
+	w.send("ADT^A08", "PID|1||P1||Poe^Anna||19500203")
 	w.want("Poe^Anna", name)
 	_, code, err1 := w.archive.Curation().PreviewUndo(ctx, system, since)
 	_, err2 := w.archive.Curation().UndoSelected(ctx, system, since, code, "two people")
@@ -32,9 +32,9 @@ func TestUnmergeWithoutSurvivorsStudiesReachesANewLeader(t *testing.T) {
 	w, ctx := indexedWard(t), t.Context()
 	w.sender.Issuer = "NORTH"
 	w.store("1.1")
-	w.send(orm, "PID|1||200||NORD^NINA", "ORC|NW|1", "OBR|1")
+	w.send(orm, "PID|1||200||NORD^NINA||19400101", "ORC|NW|1", "OBR|1")
 	merge := w.send("ADT^A40", "PID|1||200", "MRG|100")
-	w.send("ADT^A08", "PID|1||100||WEST^NINA")
+	w.send("ADT^A08", "PID|1||100||WEST^NINA||19400101")
 	w.want("WEST^NINA", name)
 	_, err := w.archive.Curation().UndoCorrection(ctx, system, merge.Corrections[0], "two people")
 	w.svc.changed.Clear() // the node that took the undo has stopped

@@ -93,11 +93,7 @@ func (w *world) marry() *study {
 	for _, g := range slices.Concat(w.links, w.sends) {
 		g.lapsed = g.lapsed || !w.clear(g.chart.person)
 	}
-	segment := pid(p.home, p)
-	if !w.clear(p) {
-		segment = fmt.Sprintf("PID|1||%s||%s", p.home, p.name())
-	}
-	w.message(p.home.issuer, "ADT^A08", segment)
+	w.message(p.home.issuer, "ADT^A08", pid(p.home, p))
 	return w.studyOf(p)
 }
 

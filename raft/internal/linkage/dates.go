@@ -27,7 +27,7 @@ func dateOf(value string) string {
 // guess for a day.
 func (r Rule) birthOf(date string) string {
 	switch {
-	case date <= "19010101" || date > "21" || date == "19700101" || slices.Contains(r.Dates, date):
+	case date <= "19010101" || date > "21" || slices.Contains(r.Dates, date):
 		return ""
 	case date[4:] == "0101" || date[4:] == "0000" || slices.Contains(r.Dates, date[4:]):
 		return date[:4]

@@ -102,6 +102,8 @@ var (
 	familyNew     = level{-2, against, "the family name has changed"}
 	familyOther   = level{-6, conflict, "the family names differ"}
 
+	familyOfNewborn = level{0, plain, "a newborn may get another family name"}
+
 	givenEqual   = level{7, plain, "the given names agree"}
 	givenSlip    = level{5, plain, "the given names are spelled differently"}
 	givenShort   = level{4, plain, "one given name is cut short"}
@@ -153,6 +155,9 @@ func (r Rule) Compare(a, b Person) Comparison {
 	// Namesakes are frequent, so a new family name needs everything else to agree.
 	if m.family == familyOther && m.mayMarry && isFull && born.weight >= bornFirst.weight && sex != sexOther {
 		m.family = familyNew
+	}
+	if m.family == familyOther && m.isOneNewborn && born == bornEqual {
+		m.family = familyOfNewborn
 	}
 	if sex == sexOther && m.given == givenEqual && x.whole == y.whole && born.weight >= bornFirst.weight {
 		sex = sexSlip

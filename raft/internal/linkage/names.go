@@ -14,6 +14,8 @@ type match struct {
 	family, given, suffix level
 	// mayMarry is set if both names are in order, and a marriage could explain another family name.
 	mayMarry bool
+	// isOneNewborn is set if exactly one name is that of a newborn.
+	isOneNewborn bool
 }
 
 func (m match) weight() int { return m.family.weight + m.given.weight + m.suffix.weight }
@@ -72,7 +74,7 @@ func compareGroups(a, b name) match {
 		best.suffix = otherGeneration
 	}
 	if a.isNewborn || b.isNewborn {
-		best.given = compareNewborns(a, b)
+		best.given, best.isOneNewborn = compareNewborns(a, b), a.isNewborn != b.isNewborn
 	}
 	return best
 }
