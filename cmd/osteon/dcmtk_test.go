@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -23,6 +24,7 @@ import (
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/transform"
+	"osteon/node/admin"
 )
 
 // dcmtkPath finds a program of DCMTK, which the tests need.
@@ -220,7 +222,8 @@ func checkReencoded(t *testing.T, r *testRing, path string) {
 	}
 	r.awaitApplied(r.nodes...)
 	questions, err := r.nodes[0].admin().Questions(context.Background())
-	if err != nil || len(questions) > 0 {
+	// Samples of different people share a Patient ID, which raises questions about whole studies.
+	if err != nil || slices.ContainsFunc(questions, func(q admin.Question) bool { return q.Kind != "identity" }) {
 		t.Errorf("quality control asks %+v, %v", questions, err)
 	}
 }

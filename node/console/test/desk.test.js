@@ -15,7 +15,7 @@ const theirs = {
   // Another name alone would raise no question in quality control.
   stranger: study({ name: "Müller^Eva", id: "7" }),
   withIssuer: study({ name: "Øst^Ola", id: "8", issuer: "N", birth: "19550505", sex: "M", slices: 12 }),
-  jane: study({ id: "99", issuer: "X", birth: "19700113", accession: "J" }),
+  jane: study({ id: "99", issuer: "X", birth: "19750613", accession: "J" }),
 };
 
 let other, ring, address;

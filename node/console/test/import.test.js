@@ -102,7 +102,7 @@ test("an outside study is filed under a local patient, after a warning about the
   const outside = study({ name: "Outside^Olga", id: "L1", issuer: "NORTH", birth: "19550505" });
   const page = await open(t);
   await choose(page, numbered("IM", outside));
-  await page.getByText("the same ID and another birth date").waitFor();
+  await page.getByText("the same ID, and seems to be another person").waitFor();
   await page.getByLabel("A local patient").check();
   await press(page, "Import");
   await page.getByRole("alert").getByText("choose one of the matches").waitFor();
@@ -110,7 +110,7 @@ test("an outside study is filed under a local patient, after a warning about the
   await page.getByLabel("Local, Lena").check();
   await press(page, "Import");
   const dialog = page.getByRole("dialog");
-  assert.match(await dialog.innerText(), /Local, Lena.*2 Feb 1980.*Outside, Olga.*5 May 1955.*date of birth in the files/s);
+  assert.match(await dialog.innerText(), /Local, Lena.*2 Feb 1980.*Outside, Olga.*5 May 1955.*the birth dates differ/s);
   await checkAccessible(page);
   await shot(page, "import-confirm");
   await press(dialog, "Import anyway");
