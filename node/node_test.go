@@ -29,16 +29,30 @@ func testConfig(t *testing.T, dir string) config.Config {
 	t.Helper()
 	cfg := config.Config{Dir: dir}
 	cfg.DIMSE.Listen, cfg.HTTP.Listen = "127.0.0.1:0", "127.0.0.1:0"
-	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.Link.Listen = conn.LocalAddr().String()
-	if err := conn.Close(); err != nil {
-		t.Fatal(err)
-	}
+	cfg.Link.Listen = linkAddress(t)
 	cfg.Fill()
 	return cfg
+}
+
+var linkPorts atomic.Int64
+
+// linkAddress returns an address that this process gives out once. Its port lies below those that the
+// kernel chooses, which any socket could take before the node does.
+func linkAddress(t *testing.T) string {
+	t.Helper()
+	const first, count = 2_000, 4_000
+	for range count {
+		address := fmt.Sprint("127.0.0.1:", first+(int64(os.Getpid())*500+linkPorts.Add(1))%count)
+		if conn, err := net.ListenPacket("udp", address); err == nil {
+			l, err := net.Listen("tcp", address)
+			if conn.Close(); err == nil {
+				l.Close()
+				return address
+			}
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
 }
 
 // running is a node that serves in this process.
