@@ -19,11 +19,12 @@ const (
 	// EditionVerdicts is the edition from which the log carries the verdicts on people.
 	EditionVerdicts = 7
 
-	numberVerdicts  commandNumber = 72
-	verdictsVersion               = 1
+	verdictsVersion = 1
 	// verdictsMax bounds the answers of one entry, which then take 144 KiB.
 	verdictsMax = 16384
 )
+
+const numberVerdicts commandNumber = 72
 
 // A relation says how a description stands to another one. Numbers are never given out again.
 type relation byte

@@ -22,7 +22,7 @@ import (
 var leftOut = map[string][]string{
 	"it names no patient and no study": {
 		"GET /api/v1/deidentify/profiles/{name}", "POST /api/v1/migrations/{source}/pause", "POST /api/v1/migrations/{source}/resume",
-		"DELETE /api/v1/migrations/{source}", kindName(catalog.WorkCutoff), kindName(catalog.WorkHL7Seen),
+		"PUT /api/v1/patient/placeholders", "DELETE /api/v1/migrations/{source}", kindName(catalog.WorkCutoff), kindName(catalog.WorkHL7Seen),
 	},
 	"it changes only when or from where something goes": {
 		"POST /api/v1/warm", "POST /api/v1/sends/retry", "POST /api/v1/sends/cancel", "POST /api/v1/queue/cancel",

@@ -64,6 +64,7 @@ var (
 		{request: "GET /api/v1/studies/@"}, {request: "POST /api/v1/studies/@/verify"}, {request: "GET /api/v1/studies/@/rejected"},
 		{request: "GET /api/v1/studies/@/held-back?profile=basic"}, {request: "GET /api/v1/studies/@/pseudonym?profile=basic"},
 		{request: "GET /api/v1/import/target?study=@"}, {request: `POST /api/v1/summaries {"studies":["@"]}`},
+		{request: `POST /api/v1/import/compare?study=@ [{"patient_name":"X"}]`},
 		{request: `POST /api/v1/search/display {"query":"requestType=STUDY&studyUID=@"}`},
 	}
 )
