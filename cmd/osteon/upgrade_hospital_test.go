@@ -169,7 +169,7 @@ func oldHL7Log(old *upgradeSide) upgradeChecks {
 		now.wantText("the logged message", now.command("hl7", "log", first.ID), pid)
 		ofPatient := now.command("hl7", "log", "--patient", "P5600^^^HIS")
 		now.wantText("the patient's log", ofPatient, first.ID)
-		late := now.storeImage(5600, dicom.IssuerOfPatientID, "HIS")
+		late := now.storeImage(5600, dicom.IssuerOfPatientID, "HIS", dicom.PatientName, "LOGGED^LENA")
 		now.await("the old message corrects a later image", func() bool {
 			return now.served(late, dicom.PatientName) == "Logged^Lena"
 		})
@@ -188,7 +188,7 @@ func obrOf(n int) string {
 
 func oldOrders(old *upgradeSide) upgradeChecks {
 	order := func(s *upgradeSide, action string, n int) {
-		s.applyHL7("ORDERS", "ORM^O01", fmt.Sprint(action, n), "PID|1||P5700||Ordered^Olga",
+		s.applyHL7("ORDERS", "ORM^O01", fmt.Sprint(action, n), "PID|1||P5700||Ordered^Olga||19610203",
 			fmt.Sprintf("ORC|%s|PL%d", action, n), obrOf(n))
 	}
 	old.addSender("ORDERS")
@@ -203,7 +203,7 @@ func oldOrders(old *upgradeSide) upgradeChecks {
 		if study, _ := now.scheduled("A5701"); study != "" {
 			now.t.Error("the cancelled order is back in the worklist")
 		}
-		now.applyHL7("ORDERS", "ADT^A08", "rename", "PID|1||P5700||Married^Olga")
+		now.applyHL7("ORDERS", "ADT^A08", "rename", "PID|1||P5700||Married^Olga||19610203")
 		now.await("the old order follows its patient", func() bool {
 			_, name := now.scheduled("A5700")
 			return name == "Married^Olga"
@@ -214,7 +214,7 @@ func oldOrders(old *upgradeSide) upgradeChecks {
 }
 
 func oldMerge(old *upgradeSide) upgradeChecks {
-	prior := []any{dicom.PatientID, "TEMP", dicom.IssuerOfPatientID, "MERGES"}
+	prior := []any{dicom.PatientID, "TEMP", dicom.IssuerOfPatientID, "MERGES", dicom.PatientName, "TRAUMA^ONE"}
 	old.addSender("MERGES")
 	early := old.storeImage(5800, prior...)
 	old.applyHL7("MERGES", "ADT^A40", "1", "PID|1||P5800||Merged^Mia||19610203|F", "MRG|TEMP")
