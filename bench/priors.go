@@ -306,7 +306,7 @@ func (s *priors) timeCare(ctx context.Context) error {
 		for j, what := range []string{"frames", "stores"} {
 			if s.find(step, fmt.Sprint(min(careCount, s.slices), " ", what), took[j], "s"); c.beside == "" {
 				alone[j] = took[j]
-			} else if lasted {
+			} else if lasted && refused == 0 { // a refusal is quick
 				s.find(step, what+", times as long as alone", took[j]/alone[j], "")
 			}
 		}
