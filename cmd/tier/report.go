@@ -14,8 +14,9 @@ import (
 
 const (
 	slowestShown = 15
-	// The summary repeats the last messagesShown messages of a failed test, up to messageWidth each.
-	messagesShown = 10
+	// The summary repeats the last messagesShown messages of a failed test, up to messageWidth each. A test
+	// may log many after its error.
+	messagesShown = 40
 	messageWidth  = 300
 )
 

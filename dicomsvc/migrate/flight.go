@@ -127,9 +127,28 @@ func (f *flight) fly(ctx context.Context) error {
 	if f.runner != nil && !errors.Is(err, errInterrupted) {
 		f.runner.tried(trouble)
 	}
-	f.free()
+	if f.free(); err == nil && !f.isListed(ctx) {
+		f.record(ctx, fetched, errInterrupted, false)
+		return nil
+	}
 	f.record(ctx, fetched, err, trouble == nil && !errors.Is(err, errInterrupted))
 	return err
+}
+
+// isListed waits until the catalog has the fetched instances. Until then, other nodes find the study
+// only in the ledger.
+func (f *flight) isListed(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, f.patience())
+	defer cancel()
+	return f.cfg.Applied == nil || f.cfg.Applied(ctx, f.uid) == nil
+}
+
+// patience is how long the flight waits for the ring.
+func (f *flight) patience() time.Duration {
+	if f.urgent.Load() {
+		return claimPatience
+	}
+	return claimLease
 }
 
 // claim marks the study as this node's. For a reader, it waits while another node has the study.
@@ -147,10 +166,7 @@ func (f *flight) claim(ctx context.Context, job ledger.Job) (needed bool, err er
 			}
 			return false, err
 		}
-		urgent, patience := f.urgent.Load(), claimLease
-		if urgent {
-			patience = claimPatience
-		}
+		urgent, patience := f.urgent.Load(), f.patience()
 		switch {
 		case f.claimedElsewhere(study):
 			if !urgent {
@@ -289,11 +305,7 @@ func (f *flight) record(ctx context.Context, fetched exchange.Fetched, failure e
 			study.State, study.Why, study.Tries = ledger.Failed, notify.Reason(failure), study.Tries+1
 			study.Gone = errors.Is(failure, remote.ErrNoStudy)
 		}
-		patience := claimLease
-		if f.urgent.Load() {
-			patience = claimPatience
-		}
-		made, err := f.write(ctx, study, patience)
+		made, err := f.write(ctx, study, f.patience())
 		if r := cmp.Or(f.runner, f.localRunner(f.source)); made && r != nil {
 			r.recorded(before, study, f.bytes.Load())
 		}

@@ -42,6 +42,8 @@ type Config struct {
 	AskDistance func(ctx context.Context, at place.NodeID, title string) (time.Duration, error)
 	// Ready returns an error while this node cannot store.
 	Ready func() error
+	// Applied waits until the catalog has the instances of a study that this node has stored. It may be nil.
+	Applied func(ctx context.Context, study string) error
 	// Expected returns the Patient IDs on the worklist, with their linked IDs, the earliest first.
 	Expected func(context.Context) ([]string, error)
 	// SetIssuer writes an issuer into the record of an AE, which decides for C-MOVE.

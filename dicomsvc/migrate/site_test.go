@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/migrate/ledger"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -28,6 +29,20 @@ func TestAJobRunsAtTheSiteOfItsSource(t *testing.T) {
 		w.set(func() { w.dead[2] = false })
 		w.boot(2)
 		w.await("the job returns to c", time.Minute, runsAt(true))
+	})
+}
+
+// Other nodes list a study either from the ledger or from the catalog, so one of them must have it.
+func TestAStudyIsCopiedOnlyOnceTheCatalogHasIt(t *testing.T) {
+	inWorld(t, func(w *world, old *source) {
+		w.set(func() { w.lag = 10 * time.Second })
+		old.fill(1, 1)
+		w.start(Request{})
+		w.await("the study is fetched", time.Minute, func(Status) bool { return len(old.fetched()) > 0 })
+		if time.Sleep(5 * time.Second); w.record("1.1").State == ledger.Copied {
+			w.Error("the study counts as copied while its instance waits for the catalog")
+		}
+		w.awaitState(UpToDate, time.Minute)
 	})
 }
 

@@ -57,6 +57,7 @@ type world struct {
 	walled    [3]bool // these nodes cannot reach any source
 	sites     [3]place.SiteID
 	distances [3]time.Duration // to any source
+	lag       time.Duration    // from a store until the catalog has it
 	sources   map[string]*source
 	issuers   map[string]string
 	worklist  []string
@@ -161,6 +162,10 @@ func (w *world) boot(i int) {
 		},
 		AskDistance: func(_ context.Context, id place.NodeID, _ string) (time.Duration, error) {
 			return read(w, func() time.Duration { return w.distances[id[0]-1] }), nil
+		},
+		Applied: func(ctx context.Context, _ string) error {
+			pause(ctx, read(w, func() time.Duration { return w.lag }), nil)
+			return ctx.Err()
 		},
 		Ready:    func() error { return nil },
 		Expected: func(context.Context) ([]string, error) { return read(w, func() []string { return w.worklist }), nil },

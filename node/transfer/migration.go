@@ -16,7 +16,7 @@ func (s *Services) openMigrations(cfg Config) {
 	s.migrations = migrate.New(migrate.Config{
 		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Curate: a.Curation(), Open: s.Peers.For(a.Ring().AsSystem()).Open,
 		Ready: a.Backlog().Ready, Expected: cfg.expectedIDs, SetIssuer: cfg.setIssuer, Issuer: cfg.Settings.Issuer,
-		AskDistance: cfg.AskDistance, Zone: cfg.LocalTime, Now: cfg.Env.Now, Log: cfg.Env.Log,
+		Applied: a.Backlog().AwaitStudy, AskDistance: cfg.AskDistance, Zone: cfg.LocalTime, Now: cfg.Env.Now, Log: cfg.Env.Log,
 	})
 	s.loops = append(s.loops, s.migrations.Run)
 }
