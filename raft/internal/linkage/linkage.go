@@ -114,7 +114,7 @@ var (
 	givenOther   = level{-12, conflict, "the given names differ"}
 	givenNewborn = level{0, leavesOpen, "a newborn has no given name yet"}
 
-	namesUnreadable = level{0, plain, "the names are in scripts that cannot be compared"}
+	namesUnreadable = level{0, leavesOpen, "the names are in two scripts, and no known reading fits"}
 	nameUnknown     = level{0, leavesOpen, "a name is missing or a placeholder"}
 	aliasEqual      = level{sameFrom, plain, "both have the same placeholder for a name"}
 	otherVisit      = level{0, leavesOpen, "the exams belong to different visits"}

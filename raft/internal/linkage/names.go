@@ -1,7 +1,6 @@
 package linkage
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -204,28 +203,27 @@ func compareNewborns(a, b name) level {
 
 func differ(a, b string) bool { return a != "" && b != "" && a != b }
 
-var romaji = regexp.MustCompile(`^(n|([kgsztdnhfbpmrwyj]|ch|sh|ts|[kgnhbpmr]y|kk|ss|tt|pp|tch|ssh)?[aeiou]h?)+$`)
+var unreadable = match{family: namesUnreadable, given: namesUnreadable}
 
 // compareWithIdeographs compares a with b, whose script is ideographs or one that has no rules here.
-// Ideographs are read as Chinese. Their Japanese reading cannot be told.
+// Only a reading that fits says something, because no table knows all readings.
 func compareWithIdeographs(a, b name) match {
-	unreadable := match{family: namesUnreadable, given: namesUnreadable}
-	if b.script == otherScript {
-		return unreadable
-	}
-	read, all := name{script: latin}, strings.Join(slices.Concat(b.family, b.given), "")
 	family, given := strings.Join(b.family, ""), strings.Join(b.given, "")
-	if _, size := utf8.DecodeRuneInString(all); given == "" {
-		family, given = all[:size], all[size:]
+	read := name{family: words(romanized(family)), given: words(romanized(given))}
+	if b.script == otherScript {
+		read.script = consonants
+	} else if _, size := utf8.DecodeRuneInString(family); given == "" {
+		read.family, read.given = words(romanized(family[:size])), words(romanized(family[size:]))
 	}
-	read.family, read.given = words(romanized(family)), words(romanized(given))
-	m := compareGroups(read, a)
-	isJapanese := !slices.ContainsFunc(slices.Concat(a.family, a.given), func(word string) bool {
-		return len(word) > 1 && !romaji.MatchString(word)
-	})
-	isLong := len(b.given) > 0 && utf8.RuneCountInString(family) > 1 || utf8.RuneCountInString(all) > 3
-	if m.family.role != plain && (a.script == syllables && !a.isKorean || isJapanese && isLong) {
+	if a.script == ideographs {
 		return unreadable
+	}
+	m := compareGroups(read, a)
+	switch fits := m.family.role == plain && m.given.role == plain; {
+	case !fits && b.script == otherScript:
+		return unreadable
+	case m.family.role != plain && isJapanese(a):
+		return compareWithKanji(a, family, given)
 	}
 	m.mayMarry = false
 	return m

@@ -71,9 +71,12 @@ func (s spelling) compareGivenWords(a, b string) level {
 		}
 	case x == y, len(a) > 3 && strings.Replace(x, "j", "i", 1) == strings.Replace(y, "j", "i", 1):
 		return givenEqual
-	case s.isTranscribed() && loosely(a) == loosely(b):
+	case s.isTranscribed() && loosely(a) == loosely(b), s.second == syllables && plainRomaji(a) == plainRomaji(b):
 		return givenEqual
 	case s.isTranscribed() && s.second <= consonants && skeleton(a) == skeleton(b) && (s.second == consonants || opening(a) == opening(b)):
+		if s.second == consonants && (lacksVowel(a, b) || lacksVowel(b, a)) {
+			return givenNear
+		}
 		return givenSlip
 	case e.isSlip(a, b):
 		return givenSlip
@@ -87,6 +90,14 @@ func (s spelling) compareGivenWords(a, b string) level {
 		return givenNear
 	}
 	return givenOther
+}
+
+var longI, longU, anyU = regexp.MustCompile(`.(y|ee|[ae]i)`), regexp.MustCompile(`(w|oo|ou)[^aeiouwy]$`), regexp.MustCompile(`[ouw][^aeiouwy]$`)
+
+// lacksVowel reports whether a has a long vowel that b lacks. Arabic and Hebrew write only those, and they
+// tell Hasan from Husayn.
+func lacksVowel(a, b string) bool {
+	return longI.MatchString(a) && !strings.ContainsAny(b[1:], "eiy") || longU.MatchString(a) && !anyU.MatchString(b)
 }
 
 // fitsLost reports whether a is b, apart from letters for which a device has put question marks.
