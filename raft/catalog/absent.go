@@ -149,7 +149,7 @@ func literalPrefixes(values []string) (prefixes []string) {
 // termsOf returns prefixes of which one begins a term of every name that q matches, or nil.
 func termsOf(q *Query) []string {
 	values := q.unique(dicom.PatientName)
-	if len(values) != 1 || strings.Contains(values[0], "=") {
+	if len(values) != 1 || strings.Contains(values[0], "=") || q.Extended.Names&NamesAsTyped != 0 {
 		return nil
 	}
 	if q.Extended.Names == 0 {

@@ -39,7 +39,7 @@ func (r *Reader) rehearseArrival(a *AbsentStudy) (err error) {
 	defer s.close()
 	s.under = r.fixed.over.writes
 	a.row.names = folder{}.names(a.row.patientSet)
-	if err := firstError(s.screen(&a.row), s.identify(&a.row)); err != nil {
+	if err := firstError(s.screen(&a.row, a.row.first), s.identify(&a.row)); err != nil {
 		return err
 	}
 	a.Doubted, err = s.rulings().doubted(a.UID)

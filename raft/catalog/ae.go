@@ -113,11 +113,15 @@ type AE struct {
 	Views        []View
 	// UserRequired: it may call only in the name of a user who proves himself (PS3.7 §D.3.3.7).
 	UserRequired bool
+	// An AE with an Issuer gets the studies of other issuers under an ID that it can file. ForeignPrefix begins
+	// that ID if the person has none of its issuer. KeepsForeignIDs turns all this off. Both need edition 7.
+	ForeignPrefix   string
+	KeepsForeignIDs bool
 }
 
 // strings returns every text of the record but those in the keys of its views.
 func (ae *AE) strings() []string {
-	list := []string{ae.Issuer, ae.Commitment, ae.CommitmentTitle, ae.CharacterSet}
+	list := []string{ae.Issuer, ae.Commitment, ae.CommitmentTitle, ae.CharacterSet, ae.ForeignPrefix}
 	for _, l := range [][]string{ae.Aliases, ae.Addresses, ae.From, ae.TLS.CAs, ae.TLS.Names} {
 		list = append(list, l...)
 	}
@@ -158,10 +162,12 @@ func (c PutAE) check() error {
 //	TLS   flags u8: 1 required, 2 dial | pins: count, [32] each | CAs | names
 //	keys  count, each tag | values
 //	3   2 | flags u8: 1 user required
+//	4   3 | foreign prefix | keeps foreign IDs u8
 const (
 	aeVersion         = 1
 	aeVersionExtended = 2
 	aeVersionLast     = 3
+	aeVersionForeign  = 4
 
 	flagUserRequired = 1
 )
@@ -169,6 +175,8 @@ const (
 // layout returns the first layout that holds the record.
 func (ae *AE) layout() byte {
 	switch {
+	case ae.ForeignPrefix != "" || ae.KeepsForeignIDs:
+		return aeVersionForeign
 	case ae.UserRequired || ae.Notices >= NoticeRejection:
 		return aeVersionLast
 	case ae.extended():
@@ -204,7 +212,10 @@ func appendAE(b []byte, ae AE) []byte {
 	if ae.UserRequired {
 		flags |= flagUserRequired
 	}
-	return append(b, flags)
+	if b = append(b, flags); version == aeVersionLast {
+		return b
+	}
+	return append(appendString(b, ae.ForeignPrefix), bit(ae.KeepsForeignIDs))
 }
 
 func appendViewKeys(b []byte, keys []Key) []byte {
@@ -270,6 +281,9 @@ func decodeAE(d *decoder, version byte) (ae AE) {
 	if ae.UserRequired = flags&flagUserRequired != 0; flags&^flagUserRequired != 0 {
 		d.fail()
 	}
+	if version == aeVersionForeign {
+		ae.ForeignPrefix, ae.KeepsForeignIDs = d.string(maxStringBytes), d.byte() == 1
+	}
 	return ae
 }
 
@@ -292,7 +306,7 @@ func decodeTLS(d *decoder) (t TLSIdentity) {
 func decodeAERow(b []byte) (AE, error) {
 	d := &decoder{b: b}
 	version := d.byte()
-	if version < aeVersion || version > aeVersionLast {
+	if version < aeVersion || version > aeVersionForeign {
 		d.fail()
 	}
 	ae := decodeAE(d, version)

@@ -132,6 +132,7 @@ func (c *Catalog) commit(db *database, s *state, last ring.Entry) error {
 	if err := db.guarded(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
 		return fmt.Errorf("commit to the catalog: %w", err)
 	}
+	c.watcher.Load().note(s)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.applied = last.Index

@@ -340,7 +340,7 @@ func (s *state) openStudy(it *AddItem) (*studyRow, error) {
 	}
 	r, awaited, err := s.newStudy(it.StudyInstanceUID, &original{patient: it.PatientKey, patientSet: it.PatientAttributes, set: it.StudyAttributes, names: it.names})
 	if err == nil {
-		err = s.screen(r)
+		err = s.screen(r, it.ReceivedAt)
 	}
 	if err == nil && awaited { // the first instance may name the patient to whom the study was moved
 		err = s.identify(r)

@@ -70,7 +70,7 @@ func (c Checked) applyTo(s *state) (Result, error) {
 
 // screen doubts a new study that contradicts its patient, before any correction can rename it. The
 // background check compares it with the hospital's records afterwards.
-func (s *state) screen(study *studyRow) error {
+func (s *state) screen(study *studyRow, arrived time.Time) error {
 	if able, err := s.reached(EditionIdentity); !able || err != nil || study.patient.ID == "" || plant.Is(plant.ContradictionIgnored) {
 		return err
 	}
@@ -87,6 +87,8 @@ func (s *state) screen(study *studyRow) error {
 	}
 	judge := s.contradictsInEdition6
 	if s.hasVerdicts() {
+		// A person vouches only for the studies that were there, and that a restore now brings back.
+		c.ByPerson = c.ByPerson && !arrived.After(c.corrected)
 		judge = s.isUnproven
 	}
 	doubted, err := judge(c, patient, study.versions == 0)
@@ -120,7 +122,7 @@ func (s *state) isUnproven(c Claim, patient *patientRow, _ bool) (bool, error) {
 	}
 	// A sender who has not heard of a correction describes the patient as the earlier studies did.
 	cameAlike := func(other Claim) bool {
-		return (other.Own == c.Own || !found[inConflict]) &&
+		return (other.Own == c.Own || !found[inConflict] || s.relate(other.own, other.filed) == inConflict) &&
 			s.relate(likeness{stated: c.Exam()}, likeness{stated: other.Exam()}) == onePerson
 	}
 	switch {
@@ -290,7 +292,7 @@ func (s *state) screenHidden(uid string) error {
 	if study == nil || study.instances > 0 || err != nil {
 		return err
 	}
-	if err := s.screen(study); err != nil {
+	if err := s.screen(study, study.first); err != nil {
 		return err
 	}
 	if doubted, err := s.rulings().doubted(uid); !doubted || err != nil {

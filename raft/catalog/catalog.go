@@ -49,6 +49,7 @@ type Catalog struct {
 	decoded tableCache
 	pagings pagings
 	history atomic.Pointer[history] // see HolderAt
+	watcher atomic.Pointer[Watcher]
 	uids    uidKeys
 	writes  atomic.Uint64 // counts beginnings and ends of changes: odd within one
 

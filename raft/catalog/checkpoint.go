@@ -63,6 +63,7 @@ func (c *Catalog) Restore(dir string) error {
 	c.writes.Add(1)
 	c.db, c.shared, c.generation, c.applied, c.fault = db, nil, generation, applied, nil
 	c.writes.Add(1)
+	c.watcher.Load().note(nil)
 	c.advance()
 	return firstError(shared.close(), dropMark(c), old.retire())
 }

@@ -37,6 +37,7 @@ const (
 	leftRegrouped = "The patient was merged after the request, so their orders, messages and corrections were kept. Ask again."
 	leftPassedOn  = "The patient was once merged into another. Links and sends of that time may store this patient's name until they expire. They do not show it."
 	leftLinked    = "The patient was linked to other identities that have studies. Each needs its own erasure."
+	leftDuplicate = "Another patient is likely the same person, and was kept. Nobody had decided on that. If it is so, that patient needs an erasure too."
 )
 
 // ForgetPerson ends the erasure of a patient: it empties the corrections that name one of the IDs.
@@ -46,10 +47,18 @@ type ForgetPerson struct {
 	IDs     []PatientKey
 	// Linked is set if the person had other identities with studies.
 	Linked bool
+	// HasDuplicate is set if another patient is likely the same person. It needs edition 7.
+	HasDuplicate bool
 }
 
 func (ForgetPerson) number() commandNumber { return numberForgetPerson }
-func (ForgetPerson) edition() int          { return EditionIdentity }
+
+func (c ForgetPerson) edition() int {
+	if c.HasDuplicate {
+		return EditionVerdicts
+	}
+	return EditionIdentity
+}
 
 func (c ForgetPerson) check() (err error) {
 	for i, id := range c.IDs {
@@ -60,9 +69,9 @@ func (c ForgetPerson) check() (err error) {
 	return err
 }
 
-// append writes: version u8 | request [16] | linked u8 | count | patients
+// append writes: version u8 | request [16] | flags u8: 1 linked, 2 duplicate | count | patients
 func (c ForgetPerson) append(b []byte, _ *blobWriter) []byte {
-	b = appendUint(append(append(append(b, doubtVersion), c.Request[:]...), bit(c.Linked)), uint64(len(c.IDs)))
+	b = appendUint(append(append(append(b, doubtVersion), c.Request[:]...), bit(c.Linked)|bit(c.HasDuplicate)<<1), uint64(len(c.IDs)))
 	for _, id := range c.IDs {
 		b = appendPatientKey(b, id)
 	}
@@ -71,7 +80,8 @@ func (c ForgetPerson) append(b []byte, _ *blobWriter) []byte {
 
 func decodeForgetPerson(d *decoder) (c ForgetPerson) {
 	d.fixed(c.Request[:])
-	c.Linked = d.byte() == 1
+	flags := d.byte()
+	c.Linked, c.HasDuplicate = flags&1 != 0, flags&2 != 0
 	for n := d.count(forgottenMax); n > 0 && !d.bad; n-- {
 		c.IDs = append(c.IDs, d.patientKey())
 	}
@@ -316,6 +326,9 @@ func (c ForgetPerson) applyTo(s *state) (Result, error) {
 	}
 	if c.Linked {
 		r.except(leftLinked)
+	}
+	if c.HasDuplicate {
+		r.except(leftDuplicate)
 	}
 	r.Forgotten, r.Epoch = true, 0
 	s.keepRequest(r)

@@ -73,18 +73,33 @@ func usedBy(clauses []studyindex.Clause) func(studyindex.Field) bool {
 }
 
 // firstNode returns the bytes of the ID of the node that received a study's oldest version.
-// Annotations do not count.
 func (v *view) firstNode(uid string) (node string, err error) {
-	var first *Instance
+	first, err := v.firstArrival(uid)
+	if first.SOPInstanceUID != "" {
+		node = string(first.ReceivedBy[:])
+	}
+	return node, err
+}
+
+// FirstArrival returns the oldest version of a study that is no annotation, or zero.
+func FirstArrival(ctx context.Context, r *Reader, uid string) (first Instance, err error) {
+	err = r.read(ctx, func(v *view) error {
+		first, err = v.firstArrival(uid)
+		return err
+	})
+	return first, err
+}
+
+func (v *view) firstArrival(uid string) (first Instance, err error) {
 	err = v.eachSeries(uid, "", func(series *seriesRow) (bool, error) {
 		return true, v.eachVersion(series, func(l Located, _ int32) bool {
-			if !l.Instance.IsAnnotation() && (first == nil || l.Instance.ReceivedAt.Before(first.ReceivedAt)) {
-				first, node = new(l.Instance), string(l.Instance.ReceivedBy[:])
+			if !l.Instance.IsAnnotation() && (first.SOPInstanceUID == "" || l.Instance.ReceivedAt.Before(first.ReceivedAt)) {
+				first = l.Instance
 			}
 			return true
 		})
 	})
-	return node, err
+	return first, err
 }
 
 // StudyDevices describes each device of a study by its station name, the AE title that sent its
@@ -185,12 +200,18 @@ func (v *view) withIndex(need []studyindex.Clause, use func(*studyindex.Index) e
 	if !ready || v.quality { // the cards leave out what was rejected for quality
 		return firstError(err, ErrStudiesNotIndexed)
 	}
-	x := &studyindex.Index{Examine: v.examine, Changed: make(map[string]*studyindex.Card, len(changed))}
+	x := &studyindex.Index{Changed: make(map[string]*studyindex.Card, len(changed))}
 	for uid := range changed {
 		if x.Changed[uid], err = v.readCard(uid, need); err != nil {
 			return err
 		}
 	}
+	return v.openIndex(x, use)
+}
+
+// openIndex lets x read the rows of the index during use.
+func (v *view) openIndex(x *studyindex.Index, use func(*studyindex.Index) error) error {
+	x.Examine = v.examine
 	lower, upper := studyindex.Bounds()
 	for _, into := range []*studyindex.Iterator{&x.Lists, &x.Cards} {
 		iter, err := v.shared.snapshot.NewIterWithContext(v.ctx, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})

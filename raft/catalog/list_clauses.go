@@ -43,6 +43,14 @@ func clausesOfKey(f studyindex.Field, k Key, e *Extended) (clauses []studyindex.
 		})}}
 	}
 	values := keyValues(k)
+	if f == studyindex.Name && e.Names&NamesAsTyped != 0 {
+		for _, word := range studyindex.TypedName(values[0]) {
+			if len(values) == 1 && len(clauses) < clauseValuesMax {
+				clauses = append(clauses, word.Names(e.Names&NamesInWords != 0))
+			}
+		}
+		return clauses
+	}
 	if len(values) == 1 {
 		for _, source := range sourcesOf(f, values[0], e) {
 			clauses = append(clauses, studyindex.Clause{source})

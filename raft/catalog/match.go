@@ -65,6 +65,10 @@ func compileExtended(k Key, e *Extended) matcher {
 		return m
 	}
 	for _, value := range values {
+		if m.vr == dicom.PN && e.Names&NamesAsTyped != 0 {
+			m.tests = append(m.tests, typedName(value, e.Names))
+			continue
+		}
 		if m.vr == dicom.PN && e.Names != 0 {
 			m.tests = append(m.tests, compileName(value, func(group string) func(string) bool { return fuzzyGroup(group, e.Names) }))
 			continue

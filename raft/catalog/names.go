@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/raft/studyindex"
 )
 
 // This file is fuzzy matching of person names (PS3.4 §C.2.2.2.1.1): a word of the key matches a word of the name that begins with it
@@ -17,6 +18,10 @@ type NameMatching uint8
 const (
 	NamesByPrefix NameMatching = 1 << iota // a word of the key matches words that begin with it
 	NamesBySound                           // a word of the key matches words that sound like it
+	// NamesAsTyped adds to NamesByPrefix the spellings of the console's search, and NamesInWords lets the words
+	// stand anywhere in the name. Both are for a key without wildcards and groups.
+	NamesAsTyped
+	NamesInWords
 )
 
 const (
@@ -114,6 +119,15 @@ func fuzzyGroup(group string, kind NameMatching) func(folded string) bool {
 	}
 }
 
+// typedName makes the test of NamesAsTyped. It passes all that NamesByPrefix does.
+func typedName(key string, kind NameMatching) func(string) bool {
+	words := studyindex.TypedName(key)
+	byPrefix := compileName(key, func(group string) func(string) bool { return fuzzyGroup(group, NamesByPrefix) })
+	return func(name string) bool {
+		return byPrefix(name) || studyindex.AllInName(words, studyindex.Searchable(name), kind&NamesInWords != 0)
+	}
+}
+
 // ranges returns where the index has what the word matches. No term lies in two of them.
 func (w *fuzzyWord) ranges() []keyRange {
 	ranges := []keyRange{prefixRange(appendKeyPrefix(keyOf(tableByTerm), clip(w.word, maxIndexBytes)))}
@@ -140,7 +154,7 @@ func (w *fuzzyWord) first(names []string) string {
 // planTerms uses the index of words and sounds for the longest word of the name that a query gives.
 func planTerms(q *Query) (plan, bool) {
 	values := q.unique(dicom.PatientName)
-	if q.Extended.Names == 0 || len(values) != 1 || strings.Contains(values[0], "=") {
+	if q.Extended.Names == 0 || q.Extended.Names&NamesAsTyped != 0 || len(values) != 1 || strings.Contains(values[0], "=") {
 		return plan{}, false
 	}
 	var best *fuzzyWord
@@ -157,6 +171,40 @@ func planTerms(q *Query) (plan, bool) {
 		have, ok := keyStringAt(key, 0)
 		return ok && have == best.first(row.names)
 	}}, true
+}
+
+// planWords is planTerms, also for NamesAsTyped. A search that can use the study index does not need it.
+func planWords(q *Query) (plan, bool) {
+	values := q.unique(dicom.PatientName)
+	if q.Extended.Names != NamesAsTyped || len(values) != 1 {
+		return planTerms(q)
+	}
+	var prefixes, parts []string
+	for _, w := range studyindex.TypedName(values[0]) {
+		if begin, whole := w.Beginnings(); len(begin) > 0 && len(begin[0]) <= maxIndexBytes && (prefixes == nil || len(begin[0]) > len(prefixes[0])) {
+			prefixes, parts = begin, whole
+		}
+	}
+	isBegun := func(term string) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(term, prefix) })
+	}
+	var ranges []keyRange
+	last := "\x00"
+	for _, term := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(prefixes, parts)))) {
+		switch {
+		case strings.HasPrefix(term, last):
+		case isBegun(term):
+			ranges, last = append(ranges, prefixRange(appendKeyPrefix(keyOf(tableByTerm), term))), term
+		default:
+			ranges = append(ranges, prefixRange(appendKeyString(keyOf(tableByTerm), term)))
+		}
+	}
+	return plan{ranges: ranges, at: 1, first: func(row *studyRow, key []byte) bool {
+		have, ok := keyStringAt(key, 0)
+		terms := nameTerms(row.names)
+		i := slices.IndexFunc(terms, func(term string) bool { return isBegun(term) || slices.Contains(parts, term) })
+		return ok && i >= 0 && have == terms[i]
+	}}, ranges != nil
 }
 
 // soundOf returns digits for how a folded word sounds, by the rules of Postel's Cologne phonetics, which suit names of most

@@ -109,6 +109,9 @@ func (t *Bearer) layout() byte {
 
 // edition: records in the latest layouts are as new as a command that older releases do not know, and so are notices.
 func (c PutAE) edition() int {
+	if c.AE.layout() == aeVersionForeign {
+		return EditionVerdicts
+	}
 	if c.AE.Services&ServiceLinks != 0 {
 		return EditionHL7
 	}
@@ -177,7 +180,7 @@ func decodeRegistryCommand(n commandNumber, d *decoder) (Command, error) {
 		return RemoveBearer{Name: d.string(maxStringBytes)}, nil
 	case numberPutAE:
 		v := d.byte()
-		if (v < aeVersion || v > aeVersionLast) && !d.bad {
+		if (v < aeVersion || v > aeVersionForeign) && !d.bad {
 			return nil, fmt.Errorf("%w: AE version %d", ErrUnknownCommand, v)
 		}
 		return PutAE{AE: decodeAE(d, v)}, nil

@@ -108,7 +108,7 @@ func TestANewerRegistryRecordStopsTheCatalog(t *testing.T) {
 		if body[number+1] < 1 || body[number+1] > aeVersionLast {
 			t.Fatalf("no version behind the number in %s", hex.Dump(body))
 		}
-		body[number+1] = aeVersionLast + 1
+		body[number+1] = aeVersionForeign + 1
 		cat := openTest(t)
 		cat.Apply([]ring.Entry{{Index: 1, Term: 1, Data: entryOf(body)}})
 		if !errors.Is(cat.Fault(), ErrUnknownCommand) || cat.Applied() != 0 {

@@ -15,16 +15,11 @@ func (c *Catalog) Rehearse(p Principal, cmd Command) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	shared, err := c.present()
+	s, done, err := c.rehearsal()
 	if err != nil {
 		return Result{}, err
 	}
-	defer shared.close()
-	s := newState(shared.snapshot, c.uids, c.tables)
-	defer s.close()
-	if s.now, err = readTime(shared.snapshot); err != nil {
-		return Result{}, err
-	}
+	defer done()
 	encoded, err := s.applyEntry(entry)
 	if err != nil {
 		return Result{}, err
@@ -34,4 +29,21 @@ func (c *Catalog) Rehearse(p Principal, cmd Command) (Result, error) {
 		return Result{}, err
 	}
 	return results[0], nil
+}
+
+// rehearsal returns a state of the present whose writes are discarded. The caller calls done.
+func (c *Catalog) rehearsal() (s *state, done func(), _ error) {
+	shared, err := c.present()
+	if err != nil {
+		return nil, nil, err
+	}
+	s = newState(shared.snapshot, c.uids, c.tables)
+	done = func() {
+		s.close()
+		shared.close()
+	}
+	if s.now, err = readTime(shared.snapshot); err != nil {
+		done()
+	}
+	return s, done, err
 }

@@ -80,7 +80,7 @@ type resumed struct {
 const ownersKept = 4096
 
 func (w *resumed) byIndex() (err error) {
-	p, ofStudies := planTerms(w.q)
+	p, ofStudies := planWords(w.q)
 	if w.q.Level == LevelStudy {
 		ofStudies = true
 		if p, err = w.v.planStudies(w.q); err != nil {

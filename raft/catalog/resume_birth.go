@@ -13,7 +13,7 @@ const placeByBirth = "b"
 // birthClauses returns nil unless the birth date is the best way to find the patients of the search.
 func (w *resumed) birthClauses() []studyindex.Clause {
 	low, high := splitRange(dicom.DA, strings.Join(w.q.unique(dicom.PatientBirthDate), ""))
-	if _, hasName := planTerms(w.q); w.q.Level != LevelPatient || hasName && low != high {
+	if _, hasName := planWords(w.q); w.q.Level != LevelPatient || hasName && low != high {
 		return nil
 	}
 	return clausesOf(w.q, func(f studyindex.Field) bool { return f == studyindex.Birth })

@@ -85,3 +85,12 @@ func (r Rule) IsProvisional(t Traits) bool { return r.rule.IsProvisional(Exam{Tr
 
 // IsAlias reports whether t has the name of an unidentified patient, which many people get in turn.
 func (r Rule) IsAlias(t Traits) bool { return r.rule.IsAlias(Exam{Traits: t}.person()) }
+
+// Duplicate reports whether two patients are likely one person, although no ID joins them. among counts
+// the patients from whom b was chosen. sharesNumber is set if another identifier agrees.
+func (r Rule) Duplicate(a, b Traits, among int, sharesNumber bool) (_ Comparison, isLikely bool) {
+	return r.rule.Duplicate(Exam{Traits: a}.person(), Exam{Traits: b}.person(), among, sharesNumber)
+}
+
+// BirthDates returns the birth dates under which t may have another record.
+func (r Rule) BirthDates(t Traits) []string { return r.rule.BirthDates(Exam{Traits: t}.person()) }

@@ -176,6 +176,7 @@ func (c *Catalog) Load(rows func(RowFunc) error) error {
 		return err
 	}
 	defer db.release()
+	defer func() { c.watcher.Load().note(nil) }()
 	c.writes.Add(1)
 	defer c.writes.Add(1)
 	batch := db.NewBatch()

@@ -162,15 +162,13 @@ func (c *Catalog) judge(commands []Command) (verdicts, error) {
 	if !slices.ContainsFunc(commands, comparesPeople) || !c.Reached(EditionVerdicts) {
 		return nil, nil
 	}
-	shared, err := c.present()
+	s, done, err := c.rehearsal()
 	if err != nil {
 		return nil, err
 	}
-	defer shared.close()
-	s := newState(shared.snapshot, c.uids, c.tables)
-	defer s.close()
-	if s.now, err = readTime(shared.snapshot); err != nil || !s.hasVerdicts() {
-		return nil, err
+	defer done()
+	if !s.hasVerdicts() {
+		return nil, nil
 	}
 	for i := 0; i < len(commands) && err == nil; i++ {
 		switch cmd := commands[i].(type) {

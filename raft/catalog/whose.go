@@ -139,7 +139,7 @@ func (o *ownership) whose(in *Instance) (Whose, error) {
 		return w, nil
 	}
 	q, err := o.question(named, in.Version)
-	w.Refiled = !q.same || q.misfit == misfitName || o.changed && (named != o.patient || named == o.received)
+	w.Refiled = !q.same || q.misfit == misfitName || q.misfit == misfitBoth && named != o.patient || o.changed && (named != o.patient || named == o.received)
 	switch {
 	case q.answered:
 	case q.asked && q.misfit == misfitName:

@@ -380,6 +380,8 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeEnvelopeCommand(n, d)
 	case numberVerdicts:
 		return decodeVerdicts(d)
+	case numberBackdate:
+		return decodeBackdate(d)
 	case numberAdoptPack:
 		return decodeAdoptPack(d)
 	case numberDoubt, numberAsk, numberChecked, numberForgetPerson, numberCarryFounder:
