@@ -273,7 +273,7 @@ func (a *Archive) Run(ctx context.Context) {
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
 		a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.deliverer.Run, a.scrubber.Run,
-		a.repairer.Run, a.warmer.Run, a.identities.Run, a.identities.RunCheck,
+		a.repairer.Run, a.warmer.Run, a.identities.RunCheck,
 		func(ctx context.Context) { a.identities.RunErasure(ctx) },
 		func(ctx context.Context) { a.ring.Run(ctx, a.ring.Records().Upkeep()...) },
 	} {

@@ -3,6 +3,7 @@ package dicomsvc
 import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/workflow"
@@ -31,5 +32,11 @@ func (a *Archive) fetcherConfig() exchange.FetcherConfig {
 	return exchange.FetcherConfig{
 		Guard: a.guard, Catalog: a.catalog, Backlog: a.backlog, Ingest: a.ingestService,
 		Call: a.cfg.Call, AETitle: a.cfg.AETitle, Now: a.cfg.Now,
+		Taker: &handover.Taker{Catalog: a.catalog, Ring: a.Ring(), Backlog: a.backlog, Curate: a.curateService, Identities: a.identities},
 	}
+}
+
+// GiverOf returns what describes the studies of an archive to another ring.
+func GiverOf(a *Archive) handover.Giver {
+	return handover.Giver{Catalog: a.catalog, Guard: a.guard, Identities: a.identities}
 }

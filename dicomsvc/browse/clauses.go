@@ -22,7 +22,7 @@ func (f *filter) clauses() (need []studyindex.Clause) {
 		add(t.idSource(fieldAccession, f.loose))
 	}
 	for _, t := range f.name {
-		add(t.nameSources(f.loose)...)
+		add(t.word.Names(f.loose)...)
 	}
 	longestFirst := func(a, b term) int { return len(b.raw) - len(a.raw) }
 	for _, t := range slices.SortedStableFunc(slices.Values(f.text), longestFirst) {
@@ -53,30 +53,15 @@ func (f *filter) clauses() (need []studyindex.Clause) {
 }
 
 func (t *term) anySources(loose bool) []studyindex.Source {
-	sources := append(t.nameSources(loose), t.idSource(fieldID, loose), t.idSource(fieldAccession, loose),
+	sources := append(t.word.Names(loose), t.idSource(fieldID, loose), t.idSource(fieldAccession, loose),
 		wordSource(fieldDescription, []term{*t}, loose), codeSource(t.code),
 		studyindex.Among(map[string]bool{t.raw: true}))
-	if t.day != "" {
-		sources = append(sources, studyindex.Dated(t.day, t.day), studyindex.Between(fieldBirth, t.day, t.day))
+	for _, day := range t.days {
+		sources = append(sources, studyindex.Dated(day, day), studyindex.Between(fieldBirth, day, day))
 	}
 	if t.isYear {
 		year := studyindex.Dated(t.raw+"0000", t.raw+"9999")
 		sources = append(sources, year, studyindex.Between(fieldBirth, t.raw, t.raw))
-	}
-	return sources
-}
-
-// nameSources looks up the longest word of each spelling.
-func (t *term) nameSources(loose bool) (sources []studyindex.Source) {
-	find := studyindex.Begins
-	if loose || t.unspaced {
-		find = studyindex.Contains
-	}
-	for _, words := range t.spellings {
-		if len(words) > 0 {
-			longest := slices.MaxFunc(words, func(a, b string) int { return len(a) - len(b) })
-			sources = append(sources, find(fieldName, longest))
-		}
 	}
 	return sources
 }

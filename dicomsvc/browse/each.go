@@ -25,7 +25,7 @@ var (
 // Each yields every study that matches q and lies within the limits of p, in the order of q. It
 // ignores Offset and Limit. A study is in the audit log before it is yielded. An error ends the
 // sequence. The errors are those of List, and status.ErrMalformed comes in place of a result that
-// would be Partial or Similar.
+// would be Partial or Similar. Emergency access does not count.
 func (l *Lister) Each(ctx context.Context, p catalog.Principal, q Request) iter.Seq2[Study, error] {
 	q.Offset, q.Limit = 0, PageMax
 	return func(yield func(Study, error) bool) {
@@ -58,14 +58,18 @@ type walk struct {
 func (w *walk) next(ctx context.Context, p catalog.Principal) (_ []Study, err error) {
 	c, err := w.lister.cfg.Guard.Begin(p, access.Query)
 	defer func() { c.End(ctx, err) }()
+	who := c.Who
+	if c.Emergency != "" { // which serves one patient at a time
+		who = access.Delegate(who, access.DoorBatch, w.lister.cfg.Guard.Mandate(who), c.Began)
+	}
 	if err == nil && w.search == nil {
-		err = w.begin(ctx, c.Who)
+		err = w.begin(ctx, who)
 	}
 	if err != nil {
 		return nil, err
 	}
 	s, page := w.search, Page{}
-	s.reach = s.query.Reach(c.Who, access.Query)
+	s.reach = s.query.Reach(who, access.Query)
 	for ; len(w.rest) > 0 && len(page.Studies) < eachBatch; w.rest = w.rest[1:] {
 		if err := s.showAgain(ctx, &page, w.rest[0]); err != nil {
 			return nil, err

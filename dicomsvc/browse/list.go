@@ -188,7 +188,10 @@ func (s *search) bySound(ctx context.Context, r *catalog.Reader) (Page, error) {
 	f := s.filter
 	name := slices.Concat(f.text, f.name)
 	// The catalog's index helps only with a word of some length, and without wildcards.
-	isWord := func(t term) bool { return len(t.spellings[0]) == 1 && len(t.spellings[0][0]) > len(" ab") }
+	isWord := func(t term) bool {
+		words := studyindex.Spellings(t.raw)[0]
+		return len(words) == 1 && len(words[0]) > len(" ab")
+	}
 	if !slices.ContainsFunc(name, isWord) || strings.ContainsAny(typed(name), `0123456789?=\`) {
 		return Page{Studies: []Study{}}, nil
 	}

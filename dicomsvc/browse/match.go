@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"golang.org/x/text/width"
 
@@ -16,14 +15,13 @@ import (
 
 // A term is one typed word, in the forms that the fields of a row need.
 type term struct {
-	raw       string
-	folded    string
-	spellings [][]string // several words if the term has punctuation, as in Smith-Jones
-	code      string     // the term as a modality
-	day       string     // the term as a date, or empty
-	sex       byte       // set for one of sexes that follows a date
-	hasDigit  bool
-	unspaced  bool // of a script that puts no spaces between words
+	raw      string
+	folded   string
+	word     studyindex.Word
+	code     string   // the term as a modality
+	days     []string // that the term may mean
+	sex      byte     // set for one of sexes that follows a date
+	hasDigit bool
 	// isYear is set for four digits beside other words. Alone, they are taken for a part of an ID.
 	isYear bool
 	// isPatient is set for ID^^^ISSUER. Then raw and folded are the ID, and issuers is empty for any.
@@ -48,9 +46,9 @@ func splitTerms(text string) (fields []string) {
 // joinDates makes one word of a date that has spaces, such as 2 Feb 1990.
 func joinDates(fields []string) (joined []string) {
 	for len(fields) > 0 {
-		n := min(len(fields), 3)
+		n := min(len(fields), 5)
 		for ; n > 1; n-- {
-			if _, err := parse.Date(strings.Join(fields[:n], " ")); err == nil {
+			if parse.Days(strings.Join(fields[:n], " ")) != nil {
 				break
 			}
 		}
@@ -69,8 +67,8 @@ func parseTerms(text string) ([]term, error) {
 	}
 	var terms []term
 	for _, raw := range fields {
-		t := term{raw: raw, folded: studyindex.Fold(raw), spellings: studyindex.Spellings(raw), hasDigit: strings.ContainsAny(raw, "0123456789")}
-		if len(t.spellings[0]) == 0 && len(fields) > 1 {
+		t := term{raw: raw, folded: studyindex.Fold(raw), word: studyindex.Typed(raw), hasDigit: strings.ContainsAny(raw, "0123456789")}
+		if t.word.IsEmpty() && len(fields) > 1 {
 			continue // punctuation between words
 		}
 		if id, issuers, ok := parse.Identifier(raw); ok {
@@ -78,12 +76,8 @@ func parseTerms(text string) ([]term, error) {
 		}
 		t.isYear = len(fields) > 1 && len(raw) == len("2006") && digits(raw) == raw
 		t.code = " " + t.folded + " "
-		first, _ := utf8.DecodeRuneInString(raw)
-		t.unspaced = unicode.In(first, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai)
-		if day, err := parse.Date(raw); err == nil {
-			t.day = day.Format("20060102")
-		}
-		if len(terms) > 0 && terms[len(terms)-1].day != "" {
+		t.days = parse.Days(raw)
+		if len(terms) > 0 && terms[len(terms)-1].days != nil {
 			t.sex = sexes[t.folded]
 		}
 		terms = append(terms, t)
@@ -91,52 +85,9 @@ func parseTerms(text string) ([]term, error) {
 	return terms, nil
 }
 
-// inWords reports whether each word of the term begins a word of a searchable text. If loose is
-// set, the words may stand anywhere in it.
-func (t *term) inWords(text string, loose bool) bool {
-spelling:
-	for _, list := range t.spellings {
-		for _, word := range list {
-			if loose || t.unspaced {
-				word = word[1:]
-			}
-			if !strings.Contains(text, word) {
-				continue spelling
-			}
-		}
-		return len(list) > 0
-	}
-	return false
-}
+func (t *term) inWords(text string, loose bool) bool { return t.word.InWords(text, loose) }
 
-// inName is inWords for a name, which may also be typed without its spaces: vandermeer, 山田太郎.
-func (t *term) inName(r *row, loose bool) bool {
-	name := r.get(fieldName)
-	return t.inWords(name, loose) || slices.ContainsFunc(t.spellings, func(list []string) bool {
-		return len(list) == 1 && joins(name, list[0], loose)
-	})
-}
-
-// joins reports whether a word, which has a space before it, is successive words of a searchable
-// text. If loose is set, the last of them may be incomplete.
-func joins(text, word string, loose bool) bool {
-	for {
-		at := strings.Index(text, word[:2])
-		if at < 0 {
-			return false
-		}
-		text = text[at+1:]
-		have, want := text, word[1:]
-		for ; have != "" && want != "" && (have[0] == want[0] || have[0] == ' '); have = have[1:] {
-			if have[0] != ' ' {
-				want = want[1:]
-			}
-		}
-		if want == "" && (loose || have == "" || have[0] == ' ') {
-			return true
-		}
-	}
-}
+func (t *term) inName(r *row, loose bool) bool { return t.word.InName(r.get(fieldName), loose) }
 
 // inPatientID is inID for the patient. With an issuer, the whole ID must match.
 func (t *term) inPatientID(r *row, loose bool) bool {
@@ -157,7 +108,7 @@ func (t *term) inID(id string, loose bool) bool {
 }
 
 func (t *term) inAny(r *row, loose bool) bool {
-	if t.day != "" && (t.day == r.get(fieldDate) || t.day == r.get(fieldBirth)) || t.raw == r.uid() {
+	if slices.Contains(t.days, r.get(fieldDate)) || slices.Contains(t.days, r.get(fieldBirth)) || t.raw == r.uid() {
 		return true
 	}
 	if t.isYear && (strings.HasPrefix(r.get(fieldBirth), t.raw) || strings.HasPrefix(r.get(fieldDate), t.raw)) {

@@ -168,7 +168,7 @@ func (f *filter) indexedQueries() []catalog.Query {
 func (f *filter) nameQueries(t term) []catalog.Query {
 	queries := []catalog.Query{f.queryFor(dicom.PatientName, t.raw, catalog.NamesByPrefix)}
 	runes := []rune(t.raw)
-	for n := 1; t.unspaced && n < len(runes) && n <= familyRunesMax; n++ {
+	for n := 1; t.word.IsUnspaced() && n < len(runes) && n <= familyRunesMax; n++ {
 		name := string(runes[:n]) + " " + string(runes[n:])
 		queries = append(queries, f.queryFor(dicom.PatientName, name, catalog.NamesByPrefix))
 	}
@@ -178,7 +178,7 @@ func (f *filter) nameQueries(t term) []catalog.Query {
 // selective returns the terms to look up in the indexes: the longest, with dates and years last.
 func selective(terms []term) []term {
 	weight := func(t term) int {
-		if t.day != "" || t.isYear || t.sex != 0 {
+		if t.days != nil || t.isYear || t.sex != 0 {
 			return 0
 		}
 		return len(t.raw)

@@ -32,7 +32,7 @@ type UndoFailure struct {
 	Why    string `json:"why"`
 }
 
-var errSelectsAll = badRequest{errors.New("select the corrections by sender, user, table or time")}
+var errSelectsAll = badRequest{errors.New("select the corrections by batch, sender, user, table or time")}
 
 // An UndoList holds the selected corrections and patient links that are in force, newest first.
 type UndoList struct {

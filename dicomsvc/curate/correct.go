@@ -25,6 +25,11 @@ type Decision struct {
 	New bool
 	// Instance narrows a MoveSeries to the image with this SOP Instance UID.
 	Instance string
+	// Alike makes a MoveStudy also move the other studies under its ID that have the same description, as
+	// far as the principal may curate them. They are undone together.
+	Alike bool
+
+	others []string // those studies
 }
 
 // Correct applies a correction throughout the ring and returns once the local catalog has it. The
@@ -50,7 +55,7 @@ func (s *Service) ApplyCorrection(ctx context.Context, p catalog.Principal, d De
 	if d.Image {
 		err = imageMover{s}.moveCopy(ctx, c.Who, d.Correction)
 	} else {
-		err = s.decide(ctx, c.Who, catalog.Correct{Correction: d.Correction})
+		err = mover{s}.decide(ctx, &c, &d)
 	}
 	if err != nil {
 		return nil, effect, err
@@ -77,6 +82,9 @@ func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, 
 		return CorrectionEffect{}, err
 	}
 	if _, err := io.ReadFull(s.cfg.Rand, d.ID[:]); err != nil {
+		return CorrectionEffect{}, err
+	}
+	if err := (mover{s}).addAlike(ctx, who, d); err != nil {
 		return CorrectionEffect{}, err
 	}
 	effect, err := s.correctionEffect(ctx, d)
@@ -108,11 +116,15 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 		return nil, err
 	}
 	c.Study = made.Study
-	s.noteCorrection(ctx, &c, &made.Correction)
-	if err := s.checkUndo(ctx, c.Who, &made.Correction); err != nil {
+	together, err := mover{s}.madeWith(ctx, made)
+	var undo []catalog.Command
+	for i := 0; i < len(together) && err == nil; i++ {
+		s.noteCorrection(ctx, &c, &together[i].Correction)
+		err, undo = s.checkUndo(ctx, c.Who, &together[i].Correction), append(undo, catalog.UndoCorrection{ID: together[i].ID, Why: why})
+	}
+	if err != nil {
 		return nil, err
 	}
-	undo := []catalog.Command{catalog.UndoCorrection{ID: made.ID, Why: why}}
 	if err := s.decide(ctx, c.Who, append(undo, undoNotes(s.catalog, made)...)...); err != nil {
 		return nil, err
 	}
@@ -189,7 +201,10 @@ func (s *Service) complete(ctx context.Context, d *Decision) (err error) {
 			err = s.describePatient(ctx, d, from)
 		}
 	case catalog.MoveStudy:
-		err = s.describePatient(ctx, d, nil)
+		var own []byte
+		if own, err = (mover{s}).ownDescription(ctx, d); err == nil {
+			err = s.describePatient(ctx, d, own)
+		}
 	case catalog.MoveSeries:
 		err = s.describeStudy(ctx, d)
 	}
@@ -210,8 +225,11 @@ func (s *Service) describePatient(ctx context.Context, d *Decision, from []byte)
 	if len(d.PatientAttributes) > 0 {
 		return nil
 	}
+	if now, err := s.catalog.Survivor(ctx, d.To); err == nil && now != d.To && (!d.New || from == nil && len(d.Values) == 0) {
+		return fmt.Errorf("%w: the target ID was merged into another patient; choose that patient, or undo the merge first", status.ErrNotFound)
+	}
 	_, known, err := s.catalog.Patient(ctx, d.To)
-	if err == nil || status.IsNotFound(err) && (!d.New || from == nil && len(d.Values) == 0) {
+	if err == nil || status.IsNotFound(err) && (!d.New || d.Kind != catalog.MergePatient && len(d.Values) == 0) {
 		known, err = s.acceptedPatient(ctx, d.To)
 	}
 	switch {

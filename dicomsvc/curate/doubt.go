@@ -38,7 +38,7 @@ func (s *Service) settleStudy(ctx context.Context, d *Decision, item catalog.QCI
 	case v.Kind == catalog.QCMove && v.Claim.Patient.ID == "":
 		return fmt.Errorf("%w: the study has no patient; give it one with osteon study move, or undo the earlier move with osteon qc undo", status.ErrConflict)
 	case answer == AnswerKeep:
-		d.To, traits = v.Claim.Patient, v.Claim.Filed
+		d.To, traits, d.Alike = v.Claim.Patient, v.Claim.Filed, item.Kind == catalog.QCIdentity
 	case answer == AnswerServe && v.Kind == catalog.QCOrder && v.Patient.ID != "":
 		d.To = v.Patient
 	case v.Kind == catalog.QCMove:

@@ -49,6 +49,9 @@ func (w *Worker) SettleDuplicates(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if item.Kind.OfStudy() { // these come last
+			break
+		}
 		if item.Kind == catalog.QCDigest && !s.cfg.Now().Before(w.next[item.Version]) {
 			if items = append(items, item); len(items) == contentAtOnce {
 				break

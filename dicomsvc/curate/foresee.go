@@ -16,7 +16,11 @@ func (s *Service) AnswerConsequences(ctx context.Context, p catalog.Principal, i
 	if err := s.authorizeQuestion(ctx, p, item); err != nil || item.Kind != catalog.QCPatient && !item.Kind.OfStudy() {
 		return nil, err
 	}
-	return s.touchedWithin(ctx, p, []string{item.StudyInstanceUID})
+	d := Decision{Correction: catalog.Correction{Kind: catalog.MoveStudy, Study: item.StudyInstanceUID}, Alike: item.Kind == catalog.QCIdentity}
+	if err := (mover{s}).addAlike(ctx, p, &d); err != nil {
+		return nil, err
+	}
+	return s.touchedWithin(ctx, p, append([]string{d.Study}, d.others...))
 }
 
 // UndoConsequences returns what undoing a correction may touch. Errors: ErrDenied, ErrNotFound.
@@ -25,9 +29,13 @@ func (s *Service) UndoConsequences(ctx context.Context, p catalog.Principal, num
 	if err != nil {
 		return nil, err
 	}
-	studies, _, err := s.changedBy(ctx, &made.Correction)
-	if err != nil {
+	studies, _, err1 := s.changedBy(ctx, &made.Correction)
+	together, err2 := mover{s}.madeWith(ctx, made)
+	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
+	}
+	for _, other := range together[1:] {
+		studies = append(studies, other.Study)
 	}
 	return s.touchedWithin(ctx, p, studies)
 }

@@ -19,6 +19,8 @@ type Selection struct {
 	User string `json:"user,omitempty"`
 	// Table is the source of the migration whose ID tables made them.
 	Table string `json:"table,omitempty"`
+	// Batch is the name of the bulk answer that made them.
+	Batch string `json:"batch,omitempty"`
 	// Since is included and Until is not.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
@@ -31,7 +33,11 @@ func (f Selection) matches(r *catalog.CorrectionRecord) bool {
 	return (f.Sender == "" || isFromSender(r, parse.Trim(f.Sender))) &&
 		(f.User == "" || r.By.Kind != catalog.PrincipalSystem && r.By.Name == parse.Trim(f.User)) &&
 		(f.Table == "" || r.Ahead && r.Why == TableReason(parse.Trim(f.Table))) &&
-		f.includes(r.At)
+		f.includesBatch(identity.BatchOf(r.Why)) && f.includes(r.At)
+}
+
+func (f Selection) includesBatch(batch string) bool {
+	return f.Batch == "" || strings.EqualFold(batch, parse.Trim(f.Batch))
 }
 
 func (f Selection) includes(at time.Time) bool {
@@ -39,7 +45,8 @@ func (f Selection) includes(at time.Time) bool {
 }
 
 func (f Selection) matchesLink(l identity.MadeLink) bool {
-	return (f.Sender == "" || l.By == senderMark+parse.Trim(f.Sender)) && (f.User == "" || l.By == parse.Trim(f.User)) && f.includes(l.At)
+	return (f.Sender == "" || l.By == senderMark+parse.Trim(f.Sender)) && (f.User == "" || l.By == parse.Trim(f.User)) &&
+		f.includesBatch(l.Batch) && f.includes(l.At)
 }
 
 // senderMark begins the name under which an HL7 sender acts.

@@ -16,7 +16,6 @@ import (
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/pixel"
-	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
@@ -58,7 +57,7 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 			continue
 		}
 		// A note that is refused for good must not keep the others back.
-		if err := w.sendNote(ctx, client, retrieve.NewInstance(found[0])); err != nil && queue.VerdictOf(err) != queue.Final {
+		if err := w.sendNote(ctx, client, ae, found[0]); err != nil && queue.VerdictOf(err) != queue.Final {
 			return err
 		} else if queue.VerdictOf(result) != queue.Final {
 			result = err
@@ -67,8 +66,13 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 	return result
 }
 
-func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, note *retrieve.Instance) error {
+func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, ae string, l catalog.Located) error {
 	s := w.cfg.Service
+	received := catalog.Shown{Located: l, StudyInstanceUID: l.Instance.StudyInstanceUID, Whose: catalog.Whose{Patient: l.Instance.PatientKey}}
+	note, err := s.cfg.Finder.Addressee(ae).For(ctx, s.cfg.Source.Shown(received, true))
+	if err != nil {
+		return err
+	}
 	o, err := s.cfg.Source.Open(ctx, note)
 	if err != nil {
 		return err

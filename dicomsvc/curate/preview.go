@@ -46,6 +46,8 @@ type CorrectionEffect struct {
 	Patient PatientSummary `json:"patient"`
 	// To is the patient who receives the studies of a merge or a move.
 	To *PatientSummary `json:"to,omitempty"`
+	// Unlike gives the evidence if the two patients of a merge are not shown to be one person.
+	Unlike string `json:"unlike,omitempty"`
 	// Studies is the number of studies that change.
 	Studies int `json:"studies"`
 	// Consequences lists what else the correction touches.
@@ -87,7 +89,7 @@ func (s *Service) correctionEffect(ctx context.Context, d *Decision) (e Correcti
 		if err != nil {
 			return e, err
 		}
-		from, fromSet, e.Studies = study.PatientKey, study.PatientAttributes, 1
+		from, fromSet, e.Studies = study.PatientKey, study.PatientAttributes, 1+len(d.others)
 	}
 	if e.Patient, err = s.findPatient(ctx, from, fromSet); err != nil {
 		return e, err
@@ -110,8 +112,16 @@ func (s *Service) correctionEffect(ctx context.Context, d *Decision) (e Correcti
 		return e, nil
 	}
 	receiver, err := s.findPatient(ctx, to, toSet)
-	e.To = &receiver
+	if e.To = &receiver; d.Kind == catalog.MergePatient {
+		if rule, was, now := catalog.RuleOf(s.catalog.Reader), e.Patient.traits(), receiver.traits(); !rule.Identifies(was, now) {
+			e.Unlike = rule.Compare(was, now).Why()
+		}
+	}
 	return e, err
+}
+
+func (p PatientSummary) traits() catalog.Traits {
+	return catalog.TraitsIn(dicom.ItemWith(dicom.PatientName, p.Name, dicom.PatientBirthDate, p.BirthDate, dicom.PatientSex, p.Sex))
 }
 
 // findPatient returns a patient as searches show it, with corrections. A patient who has no study

@@ -58,11 +58,19 @@ func (s *Service) Questions(ctx context.Context, p catalog.Principal) ([]catalog
 
 // Settle answers a question for the whole ring. UndoCorrection asks it again. Errors are those of Correct.
 func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.QCItem, answer Answer, why string) (*catalog.CorrectionRecord, error) {
-	if err := s.authorizeQuestion(ctx, p, item); err != nil {
+	d, err := DecisionFor(ctx, s, p, item, answer, why)
+	if err != nil {
 		return nil, err
 	}
-	d := Decision{New: true, Correction: catalog.Correction{Version: item.Version, QC: item.Kind, Why: why}}
-	var err error
+	return s.Correct(ctx, p, d)
+}
+
+// DecisionFor returns the correction with which Settle would answer a question.
+func DecisionFor(ctx context.Context, s *Service, p catalog.Principal, item catalog.QCItem, answer Answer, why string) (d Decision, err error) {
+	if err := s.authorizeQuestion(ctx, p, item); err != nil {
+		return d, err
+	}
+	d = Decision{New: true, Correction: catalog.Correction{Version: item.Version, QC: item.Kind, Why: why}}
 	switch {
 	case answer != AnswerKeep && answer != AnswerServe && answer != AnswerBoth:
 		err = fmt.Errorf("%w: the answer must be keep, serve or both", status.ErrMalformed)
@@ -80,10 +88,7 @@ func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.
 		d.Kind = catalog.SplitVersion
 		d.ToUID, err = dicom.NewUID(s.cfg.Rand)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return s.Correct(ctx, p, d)
+	return d, err
 }
 
 // Discard permanently deletes the version that a question is about. The served version stays.

@@ -81,6 +81,7 @@ func (s *Service) guardErasures(ctx context.Context, c *catalog.Correction) erro
 
 func (s *Service) consequences(ctx context.Context, d *Decision, e CorrectionEffect) (*Consequences, error) {
 	studies, doubted, err1 := s.changedBy(ctx, &d.Correction)
+	studies = append(studies, d.others...)
 	grants, err2 := s.cfg.Ring.Records().Grants(ctx, studies)
 	requests, err3 := s.erasuresOf(ctx, studies)
 	c := &Consequences{Studies: studies, Grants: append(grants, requests...)}
@@ -116,6 +117,9 @@ func (s *Service) Knows(ctx context.Context, key catalog.PatientKey) (bool, erro
 		return named, err
 	}
 	for item, err := range s.catalog.QC(ctx) {
+		if item.Kind.OfStudy() { // these come last
+			break
+		}
 		var in catalog.Shown
 		if err == nil && item.Kind == catalog.QCPatient {
 			in, err = s.catalog.Shown(ctx, item.Version)

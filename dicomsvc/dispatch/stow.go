@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/peer/webclient"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 )
 
@@ -69,8 +70,16 @@ func blamesContent(err error) bool {
 // been reported to the shipment.
 func (q *Queue) post(ctx context.Context, web *webclient.Client, s exchange.Shipment, list []*retrieve.Instance) (posted []*retrieve.Instance, err error) {
 	var files []webclient.File
+	var to *query.Addressee
+	if !s.IsDeidentified {
+		to = query.AddresseeOf(q.cfg.Queries, s.To)
+	}
 	for _, in := range list {
-		o, err := q.cfg.Retrieval.Open(ctx, q.cfg.Ring.AsSystem(), in)
+		var o *retrieve.Object
+		addressed, err := to.For(ctx, in)
+		if err == nil {
+			o, err = q.cfg.Retrieval.Open(ctx, q.cfg.Ring.AsSystem(), addressed)
+		}
 		if err != nil {
 			s.Done(in.SOPInstanceUID, err)
 			continue

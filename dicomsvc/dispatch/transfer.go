@@ -206,7 +206,7 @@ func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err err
 	if err != nil {
 		return err
 	}
-	shipment := exchange.Shipment{To: item.To, Instances: list, Prepare: t.prepare, Done: t.done, Duplicate: t.duplicate}
+	shipment := exchange.Shipment{To: item.To, Instances: list, Prepare: t.prepare, Done: t.done, Duplicate: t.duplicate, IsDeidentified: t.project != nil}
 	if web != nil {
 		defer web.Close()
 		err = t.stow(ctx, web, shipment)

@@ -15,9 +15,9 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer/webclient"
-	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -35,6 +35,8 @@ type FetcherConfig struct {
 	// AETitle is the title under which other archives know this ring as a C-MOVE destination.
 	AETitle string
 	Now     func() time.Time
+	// Taker gives a copied study what its source knows about it. It may be nil.
+	Taker *handover.Taker
 }
 
 // A Fetcher searches other archives and copies studies from them. Every method requires the
@@ -123,7 +125,7 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 // Fetch is Fetcher.Fetch with the session's principal and AE. pace, if not nil, is told of the bytes
 // that arrive, and may block to limit the rate.
 func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int64), progress func(Fetched)) (result Fetched, err error) {
-	filing := Filing{Put: s.fetcher.cfg.Ingest.Put}
+	filing := Filing{Put: s.fetcher.cfg.Ingest.Put, isCopy: true}
 	if check := s.fetcher.checkMove.Load(); check != nil {
 		filing.BeforeMove = func(series []string) error { return (*check)(ctx, s.ae, r.StudyInstanceUID, series) }
 	}
@@ -142,6 +144,8 @@ type Filing struct {
 	AfterMove func()
 	// MoveID, if not 0, is the Message ID of each C-MOVE.
 	MoveID uint16
+
+	isCopy bool // the study keeps the patient that the source lists, and what the source knows
 }
 
 // ErrOtherPatient is the refusal of a Filing.
@@ -179,10 +183,18 @@ func (s *Session) FetchFiled(ctx context.Context, r FetchRequest, filing Filing,
 	if err != nil {
 		return f.result, err
 	}
-	contents, err := remote.ContentsOf(ctx, finder, r.StudyInstanceUID)
+	contents, copied, err := s.describe(ctx, finder, r.StudyInstanceUID, filing.isCopy)
 	done()
 	if err != nil {
-		return f.result, listingError(err)
+		return f.result, err
+	}
+	f.Issuer = cmp.Or(f.cfg.Guard.Directory().Sender(catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}).Issuer, f.Issuer)
+	if taker := f.cfg.Taker; taker != nil && filing.isCopy {
+		copied.DefaultIssuer, f.Issuer = f.Issuer, cmp.Or(copied.Issuer(), f.Issuer)
+		if err := taker.Before(ctx, copied); err != nil {
+			return f.result, err
+		}
+		defer func() { err = cmp.Or(err, taker.After(ctx, copied)) }() // a hold also covers a part of the study
 	}
 	f.series = contents.Series
 	for _, in := range contents.Instances {
@@ -341,7 +353,7 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 	take func(context.Context, *dimse.StoreRequest) dimse.StoreResponse,
 ) (dimse.Response, error) {
 	if by == FetchByGet {
-		return client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: keys}, take, nil)
+		return client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: handover.Marked(client, keys)}, take, nil)
 	}
 	before := f.sent
 	count := func(r dimse.Response) bool {
@@ -357,6 +369,7 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 
 func (f *fetch) move(ctx context.Context, client *dimse.Client, query dimse.QueryArgs,
 	pending func(dimse.Response) bool) (dimse.Response, error) {
+	query.Identifier = handover.Marked(client, query.Identifier)
 	r, err := client.Move(ctx, query, pending)
 	if r.Status != dimse.StatusUnknownDestination && f.filing.AfterMove != nil {
 		f.filing.AfterMove()
@@ -382,7 +395,7 @@ func (f *fetch) take(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResp
 // store stores an instance in the name of the AE.
 func (f *fetch) store(ctx context.Context, r ingest.PutRequest) (ingest.PutResult, error) {
 	r.Principal, r.CallingAE, r.Body = catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}, f.AE, f.paced(r.Body)
-	r.Issuer = cmp.Or(f.cfg.Guard.Directory().Sender(r.Principal).Issuer, f.Issuer)
+	r.Issuer = f.Issuer
 	return f.filing.Put(ctx, r)
 }
 

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/remote"
@@ -93,8 +94,31 @@ func (s *Session) Studies(ctx context.Context, keys *dicom.Dataset, each func(*d
 	return report, listingError(err)
 }
 
+// describe lists the instances of a study. If asked, it also gets the dossier of a source that is a ring.
+func (s *Session) describe(ctx context.Context, finder remote.Finder, study string, withDossier bool) (contents remote.Contents, c handover.Copy, err error) {
+	c = handover.Copy{Source: s.ae, Study: study}
+	if study != handover.WholeRing {
+		contents, err = remote.ContentsOf(ctx, finder, study)
+	}
+	if conn, ok := finder.(*remote.Conn); ok && withDossier && err == nil {
+		c.Dossier, err = handover.Ask(ctx, conn, study)
+	}
+	c.Listed = contents.Listed
+	return contents, c, listingError(err)
+}
+
 // Contents lists the instances of a study; see remote.ContentsOf.
-func (s *Session) Contents(ctx context.Context, study string) (contents remote.Contents, err error) {
+func (s *Session) Contents(ctx context.Context, study string) (remote.Contents, error) {
+	contents, _, err := s.list(ctx, study, false)
+	return contents, err
+}
+
+// Describe is Contents, with all that the source says about the study. It also takes handover.WholeRing.
+func (s *Session) Describe(ctx context.Context, study string) (remote.Contents, handover.Copy, error) {
+	return s.list(ctx, study, true)
+}
+
+func (s *Session) list(ctx context.Context, study string, withDossier bool) (contents remote.Contents, copied handover.Copy, err error) {
 	c, err := s.begin("list at")
 	defer func() {
 		c.Study, c.Instances = study, len(contents.Instances)
@@ -104,15 +128,14 @@ func (s *Session) Contents(ctx context.Context, study string) (contents remote.C
 		err = checkUIDs(study)
 	}
 	if err != nil {
-		return contents, err
+		return contents, copied, err
 	}
 	finder, _, done, err := s.open(ctx)
 	if err != nil {
-		return contents, err
+		return contents, copied, err
 	}
 	defer done()
-	contents, err = remote.ContentsOf(ctx, finder, study)
-	return contents, listingError(err)
+	return s.describe(ctx, finder, study, withDossier)
 }
 
 func checkUIDs(uids ...string) error {
@@ -164,6 +187,7 @@ func (s *Session) Read(ctx context.Context, study, series, instance string, use 
 	}
 	defer client.Close()
 	defer client.Release(ctx) // the result holds however the association ends
+	keys = handover.Marked(client, keys)
 	err = fmt.Errorf("%w: the AE does not accept C-GET or C-MOVE", status.ErrUnsupported)
 	if client.Accepts(dimse.StudyRootGet, "") {
 		var came bool

@@ -20,6 +20,8 @@ type Shipment struct {
 	// Duplicate, if not nil, is called before Done for an instance that counts as sent because the
 	// destination has it already.
 	Duplicate func()
+	// IsDeidentified is set if Prepare removes the patient. The instances then keep their IDs until then.
+	IsDeidentified bool
 }
 
 // Outgoing is an instance as it leaves.

@@ -1,7 +1,6 @@
 package fhir
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
+	"osteon/raft/studyindex"
 )
 
 // This file searches for patients by name, birth date and sex.
@@ -16,11 +16,15 @@ import (
 var nameParams = []string{"family", "name", "given"}
 
 // stringTests holds the comparison for each modifier of a string parameter. Without a modifier, the
-// value must begin a word.
+// value must begin a word, in one of the spellings of the console's search.
 var stringTests = map[string]func(have, want string) bool{
-	"":          func(have, want string) bool { return strings.Contains(" "+fold(have), " "+fold(want)) },
-	":contains": func(have, want string) bool { return strings.Contains(fold(have), fold(want)) },
-	":exact":    func(have, want string) bool { return have == want },
+	"": func(have, want string) bool {
+		return strings.Contains(" "+fold(have), " "+fold(want)) || studyindex.AllInName(studyindex.TypedName(want), studyindex.Searchable(have), false)
+	},
+	":contains": func(have, want string) bool {
+		return strings.Contains(fold(have), fold(want)) || studyindex.AllInName(studyindex.TypedName(want), studyindex.Searchable(have), true)
+	},
+	":exact": func(have, want string) bool { return have == want },
 }
 
 func fold(name string) string { return strings.ReplaceAll(dicom.FoldName(name), "-", " ") }
@@ -65,18 +69,16 @@ func (c criteria) admitsTraits(traits catalog.Traits) bool {
 		c.dates["birthdate"].hold(momentOf(traits.BirthDate, "", "", time.UTC).period)
 }
 
-var latinWord = regexp.MustCompile(`^[a-z]+`)
-
 // patientQuery returns a query whose keys only narrow the scan. admitsTraits decides.
 func (c criteria) patientQuery() *catalog.Query {
-	query := &catalog.Query{Level: catalog.LevelPatient, Extended: catalog.Extended{Names: catalog.NamesByPrefix}}
+	query := &catalog.Query{Level: catalog.LevelPatient, Extended: catalog.Extended{Names: catalog.NamesAsTyped}}
 	if days := c.dates["birthdate"].dicomRange(); days != "" {
 		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.PatientBirthDate, VR: dicom.DA, Values: []string{days}})
 	}
 	for _, param := range nameParams {
 		for _, values := range slices.Concat(c.tokens[param], c.tokens[param+":exact"]) {
-			if word := latinWord.FindString(fold(values[0].value)); word != "" && len(values) == 1 {
-				query.Keys = append(query.Keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{word}})
+			if name := values[0].value; len(values) == 1 && len(studyindex.TypedName(name)) > 0 && !strings.ContainsAny(name, `*?=\`) {
+				query.Keys = append(query.Keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
 				return query
 			}
 		}

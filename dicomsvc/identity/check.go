@@ -28,7 +28,10 @@ type checker struct {
 	// noticed holds the UIDs of studies that a reader found in question, although no change led to them.
 	noticed sync.Map
 	// unreviewed holds the patients whose marks as likely duplicates may be out of date.
-	unreviewed sync.Map
+	unreviewed  sync.Map
+	awaitsIndex atomic.Int64 // how many of them wait for the index of birth dates
+	// stale holds the pairs of patients whose mark no longer holds.
+	stale sync.Map
 }
 
 // RunCheck raises the questions about studies that contradict their patient or their order, and ends
@@ -41,17 +44,31 @@ func (s *Service) RunCheck(ctx context.Context) {
 			}
 			s.checker.noticed.Delete(uid)
 		}
-		for key := range s.checker.unreviewed.Range {
-			if err := (candidates{s}).review(ctx, key.(catalog.PatientKey)); err != nil {
-				return err
-			}
-			s.checker.unreviewed.Delete(key)
+		if err := errors.Join(s.reviewAgain(ctx), s.dropStale(ctx)); err != nil {
+			return err
 		}
 		if !job.OneNode("identities")(s.cfg.Ring) {
 			return nil
 		}
 		return s.check(ctx, true)
 	}})
+}
+
+func (s *Service) reviewAgain(ctx context.Context) error {
+	if s.checker.awaitsIndex.Load() > 0 {
+		if _, err := catalog.BornOn(ctx, s.cfg.Catalog.Reader, []string{"00000000"}); err != nil {
+			return nil // the job that builds the index reports its errors
+		}
+		s.checker.awaitsIndex.Store(0)
+	}
+	for key := range s.checker.unreviewed.Range {
+		s.checker.unreviewed.Delete(key)
+		if err := s.review(ctx, key.(catalog.PatientKey)); err != nil {
+			s.checker.unreviewed.Store(key, true)
+			return err
+		}
+	}
+	return nil
 }
 
 // Check does the work of RunCheck for the latest changes now, so that a list of questions is current.
@@ -142,7 +159,7 @@ func (s *Service) checkStudy(ctx context.Context, uid string, instances bool) er
 		err = s.askAboutStrays(ctx, uid)
 	}
 	claim := list[0].Claim
-	return errors.Join(err, s.checkLinks(ctx, claim.Patient), candidates{s}.review(ctx, claim.Patient, claim.Named))
+	return errors.Join(err, s.checkLinks(ctx, claim.Patient), s.review(ctx, claim.Patient, claim.Named))
 }
 
 // Screen records the verdicts on a study and on the other studies of its patient, and returns them. Call

@@ -1,9 +1,11 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +22,7 @@ type Kind string
 
 // The kinds of doubts. A caller of Raise may add its own.
 const (
-	Duplicate     Kind = "duplicate"      // patients have the same name, birth date and sex
+	Duplicate     Kind = "duplicate"      // two patients are likely one person
 	TwoPatients   Kind = "two-patients"   // the identifiers of a message name two patients
 	ReversedMerge Kind = "reversed-merge" // a message merges in the opposite direction of a merge
 	IDTaken       Kind = "id-taken"       // a message changes an ID to that of another patient
@@ -51,6 +53,9 @@ type Doubt struct {
 
 	// Identities describes the patients. Doubts fills it in.
 	Identities []Identity `json:"-"`
+	// Sure is set for a Duplicate that needs no review. Place is its position in Register.Duplicates.
+	Sure  bool   `json:"-"`
+	Place string `json:"-"`
 }
 
 // Answers returns the answers that fit the doubt.
@@ -72,7 +77,7 @@ type doubtRecord struct {
 	AnsweredBy string    `json:"answered_by,omitempty"`
 	AnsweredAt time.Time `json:"answered_at,omitzero"`
 	AnswerWhy  string    `json:"answer_why,omitempty"`
-	// Mark is the index of a record that is no question; see candidates.go. It needs edition 6.
+	// Mark is the index of a record that is no question; see marks.go. It needs edition 6.
 	Mark string `json:"mark,omitempty"`
 
 	number uint64 // of the record; 0 if there is none
@@ -168,40 +173,27 @@ func (s *Service) Doubts(ctx context.Context, p catalog.Principal) (list []Doubt
 	return list, err
 }
 
-func (s *Service) open(ctx context.Context, p catalog.Principal) (list []Doubt, err error) {
-	for r, err := range doubts.Scan(ctx, s.cfg.Catalog.Reader, indexOpen, indexOpen) {
-		if err == nil {
-			list, err = s.appendWithin(ctx, p, list, r.Doubt)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if len(list) == doubtsListedMax {
-			break
+func (s *Service) open(ctx context.Context, p catalog.Principal) (list []Doubt, _ error) {
+	r := Register{s}
+	for i, part := range []iter.Seq2[Doubt, error]{r.Raised(ctx), r.Duplicates(ctx, "", nil)} {
+		most := len(list) + []int{doubtsListedMax, proposalsListedMax}[i]
+		for d, err := range part {
+			isWithin := false
+			if err == nil {
+				isWithin, err = r.Describe(ctx, p, &d)
+			}
+			if err != nil {
+				return nil, err
+			}
+			if isWithin {
+				list = append(list, d)
+			}
+			if len(list) == most {
+				break
+			}
 		}
 	}
-	proposals, err := s.proposals(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	return append(list, proposals...), nil
-}
-
-// appendWithin describes d and appends it to list, if p may curate all of its patients.
-func (s *Service) appendWithin(ctx context.Context, p catalog.Principal, list []Doubt, d Doubt) ([]Doubt, error) {
-	if err := s.require(ctx, p, d.Patients...); errors.Is(err, access.ErrBeyondLimit) {
-		return list, nil
-	} else if err != nil {
-		return nil, err
-	}
-	for _, key := range d.Patients {
-		id, err := s.describe(ctx, p, access.Curate, key)
-		if err != nil {
-			return nil, err
-		}
-		d.Identities = append(d.Identities, id)
-	}
-	return append(list, d), nil
+	return list, nil
 }
 
 // Doubt returns one of Doubts by its ID. The error wraps status.ErrNotFound if it is not open.
@@ -218,24 +210,21 @@ func (s *Service) Doubt(ctx context.Context, p catalog.Principal, id string) (d 
 
 // find returns an open doubt, and notes its patients in the audit record.
 func (s *Service) find(ctx context.Context, c *access.Call, id string) (Doubt, error) {
-	var list []Doubt
-	r, err := doubts.Get(ctx, s.cfg.Catalog.Reader, id)
-	if status.IsNotFound(err) {
-		list, err = s.proposals(ctx, c.Who)
-	} else if err == nil && r.Answer == "" && r.Mark == "" {
-		list, err = s.appendWithin(ctx, c.Who, nil, r.Doubt)
+	d, err := Register{s}.RaisedAs(ctx, id)
+	if d.Kind == "" && err == nil && strings.HasPrefix(id, string(Duplicate)) {
+		d, err = s.finder().duplicate(ctx, id)
 	}
-	if err != nil {
-		return Doubt{}, err
+	isWithin := false
+	if d.Kind != "" && err == nil {
+		isWithin, err = Register{s}.Describe(ctx, c.Who, &d)
 	}
-	i := slices.IndexFunc(list, func(d Doubt) bool { return d.ID == id })
-	if i < 0 {
-		return Doubt{}, fmt.Errorf("%w: quality control has no such open question; see osteon qc list", status.ErrNotFound)
+	if !isWithin {
+		return Doubt{}, cmp.Or(err, fmt.Errorf("%w: quality control has no such open question; see osteon qc list", status.ErrNotFound))
 	}
-	for _, key := range list[i].Patients {
+	for _, key := range d.Patients {
 		c.Show(ctx, "", key)
 	}
-	return list[i], nil
+	return d, nil
 }
 
 // Settle answers the open doubt with an ID, and returns it. Errors are those of Link, and
@@ -257,7 +246,7 @@ func (s *Service) Settle(ctx context.Context, p catalog.Principal, id string, an
 		return s.settle(ctx, c.Who, d, answer, why)
 	})
 	if err == nil {
-		candidates{s}.reviewSoon(ctx, d.Patients...)
+		s.reviewSoon(ctx, d.Patients...)
 	}
 	return d, err
 }

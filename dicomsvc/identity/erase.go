@@ -80,11 +80,11 @@ func (s *Service) finishErasures(ctx context.Context) error {
 		return err
 	}
 	// The erased links and answers may have decided about other identities too.
-	relatives, err := candidates{s}.around(ctx, slices.Collect(maps.Keys(erased.Patients)))
+	relatives, err := s.around(ctx, slices.Collect(maps.Keys(erased.Patients)))
 	if err != nil {
 		return err
 	}
-	defer candidates{s}.reviewSoon(ctx, slices.DeleteFunc(relatives, erased.Has)...)
+	defer s.reviewSoon(ctx, slices.DeleteFunc(relatives, erased.Has)...)
 	if err := s.cfg.Ring.Records().Erase(ctx, record.Erased(erased)); err != nil {
 		return err
 	}
@@ -112,6 +112,9 @@ func (s *Service) forgettable(ctx context.Context, e Erased) (commands []catalog
 			var studies []catalog.PatientStudy
 			studies, err = s.cfg.Catalog.PatientStudies(ctx, linked[i])
 			c.Linked = len(studies) > 0
+		}
+		if err == nil {
+			c.HasDuplicate, err = s.hasMark(ctx, e, ids)
 		}
 		if err != nil {
 			return nil, err

@@ -14,17 +14,17 @@ const (
 	// Others appear as these are answered.
 	doubtsListedMax    = 1000
 	proposalsListedMax = 200
-	// namesakesMax bounds the patients with one name, birth date and sex that are proposed as one
-	// person. More of them are placeholders, such as those of unidentified patients.
+	// namesakesMax bounds the patients that are proposed as one person. More of them are placeholders.
 	namesakesMax = 16
-	// alikeMax bounds the patients with one name and birth date whose sex is compared.
-	alikeMax = 4 * namesakesMax
+	// rareNameMax bounds the patients with one name, for a sure duplicate. With more, two of them may well
+	// share a birth date.
+	rareNameMax = 64
 	// uncheckedPagesMax bounds the pages of changes that a list reads ahead of the check.
 	uncheckedPagesMax = 4
-	// pagesInCallMax bounds the pages of changes that a list reads itself. It leaves more to a new scan.
-	pagesInCallMax = 64
-	// scanWait is how long a list waits for the scan of all patients.
-	scanWait = 5 * time.Second
+	// scannedMax bounds the patients that a list reads itself, while the marks are incomplete.
+	scannedMax = 20_000
+	// awaitingIndexMax bounds the patients who are compared again once the birth dates are indexed.
+	awaitingIndexMax = 10_000
 	// checkEvery is how often a node checks the studies that have changed. Each time it also judges
 	// sweptAtOnce doubted studies again, and walkedAtOnce studies of a walk.
 	checkEvery   = time.Second

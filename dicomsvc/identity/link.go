@@ -83,7 +83,7 @@ func (s *Service) change(ctx context.Context, p catalog.Principal, operation str
 		return err
 	})
 	if err == nil && (outcome == Changed || !c.Implied) {
-		candidates{s}.reviewSoon(ctx, c.Patient, c.Other)
+		s.reviewSoon(ctx, c.Patient, c.Other)
 	}
 	return outcome, err
 }
@@ -214,4 +214,12 @@ func (s *Service) write(ctx context.Context, by catalog.Principal, c Change, pai
 	}
 	l.key, l.number, l.index = key, was.number, s.indexOf(pair[0])
 	return s.put(ctx, by, linkTable.Put(l))
+}
+
+// withKey adds a key to a list that lacks it.
+func withKey(keys []catalog.PatientKey, key catalog.PatientKey) []catalog.PatientKey {
+	if slices.Contains(keys, key) {
+		return keys
+	}
+	return append(keys, key)
 }

@@ -8,7 +8,7 @@
 //	WorkLink   pair of patients    first patient    Link
 //	WorkLink   "to" and the pair   second patient   the pair; written first, never changed
 //	WorkDoubt  Doubt.ID            open or settled  Doubt
-//	WorkDoubt  mark and patient    the mark         a likely duplicate; see candidates.go
+//	WorkDoubt  mark and patients   the mark         a likely duplicate; see marks.go
 //
 // A link is stored under the keys by which its patients were named. Merges are applied when
 // it is read, so a link follows a merge and returns when the merge is undone.
@@ -47,20 +47,16 @@ type Config struct {
 
 // A Service keeps links and doubts. It is safe for concurrent use.
 type Service struct {
-	cfg       Config
-	namesakes namesakes
-	checker   checker
-	registry  atomic.Pointer[Registry]
-	reports   atomic.Pointer[Reports]
-	holders   sync.Map // a []Holder for each running call of RunErasure
+	cfg      Config
+	checker  checker
+	registry atomic.Pointer[Registry]
+	reports  atomic.Pointer[Reports]
+	holders  sync.Map // a []Holder for each running call of RunErasure
 }
 
-// New returns a Service. Likely duplicates are proposed only while Run runs.
+// New returns a Service.
 func New(cfg Config) *Service {
-	return &Service{
-		cfg: cfg, checker: checker{turn: make(chan struct{}, 1)},
-		namesakes: namesakes{wanted: make(chan struct{}, 1), scanned: make(chan struct{})},
-	}
+	return &Service{cfg: cfg, checker: checker{turn: make(chan struct{}, 1)}}
 }
 
 // recordVersion is the version of the JSON bodies.

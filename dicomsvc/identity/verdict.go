@@ -63,7 +63,7 @@ func completedBy(rule catalog.Rule, t, study catalog.Traits) catalog.Traits {
 	return whole
 }
 
-// bySeniority puts first the study that has the best claim to an ID.
+// bySeniority orders the studies of an ID as they are judged. contest then checks the claim of the first.
 func bySeniority(a, b catalog.Claim) int {
 	rank := func(c catalog.Claim) int {
 		switch {
@@ -109,6 +109,7 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 	claims = append(slices.DeleteFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Study == uid }), own)
 	slices.SortFunc(claims, bySeniority)
 	rule := s.Rule()
+	isRegistered := rule.Knows(registered)
 	if claims[0].Doubt.Kind == 0 {
 		registered = completedBy(rule, registered, claims[0].Filed)
 	}
@@ -135,6 +136,9 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 		if list = append(list, v); c.Doubt.Study == uid {
 			list[0], list[i] = list[i], list[0]
 		}
+	}
+	if !isRegistered && len(list) > 1 && !s.cfg.Catalog.Restoring() {
+		contest(rule, list)
 	}
 	return list, err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -22,6 +23,21 @@ type MadeLink struct {
 	At       time.Time
 	// Stamp identifies that decision. It reveals no patient.
 	Stamp string
+	// Batch names the bulk answer that made the decision, if any. That may have kept the patients apart.
+	Batch string
+}
+
+var batchMark = regexp.MustCompile(` \(batch ([0-9a-f]{8})\)$`)
+
+// InBatch returns the reason that each decision of a bulk answer carries.
+func InBatch(why, batch string) string { return why + " (batch " + batch + ")" }
+
+// BatchOf returns the batch that a reason names, or "".
+func BatchOf(why string) string {
+	if found := batchMark.FindStringSubmatch(why); found != nil {
+		return found[1]
+	}
+	return ""
 }
 
 func (l link) stamp() string { return fmt.Sprint(l.key, "/", l.number) }
@@ -36,8 +52,8 @@ func (s *Service) LinksMade(ctx context.Context, p catalog.Principal, keep func(
 		if err != nil {
 			return nil, err
 		}
-		made := MadeLink{l.Patients, l.By, l.At, l.stamp()}
-		if l.Pointer || l.Removed || l.By == "" || !keep(made) {
+		made := MadeLink{l.Patients, l.By, l.At, l.stamp(), BatchOf(l.Why)}
+		if l.Pointer || l.Removed && made.Batch == "" || l.By == "" || !keep(made) {
 			continue
 		}
 		a, err1 := s.cfg.Catalog.Survivor(ctx, l.Patients[0])
@@ -58,11 +74,14 @@ func (s *Service) Withdraw(ctx context.Context, p catalog.Principal, made MadeLi
 	change := Change{Patient: made.Patients[0], Other: made.Patients[1], Why: why}
 	_, err := s.change(ctx, p, "unlink patients", change, func(ctx context.Context, by catalog.Principal, _ Change) (Outcome, error) {
 		l, err := s.read(ctx, made.Patients)
-		if err != nil || l.Removed {
+		if err != nil || l.Removed && BatchOf(l.Why) == "" {
 			return Unchanged, err
 		}
 		if l.stamp() != made.Stamp {
 			return "", fmt.Errorf("%w: the link was confirmed meanwhile; if it is wrong, use osteon patient unlink", status.ErrConflict)
+		}
+		if made.Batch != "" { // nothing was decided before, so the question opens again
+			return Changed, s.put(ctx, by, linkTable.Remove(l.key, l.number))
 		}
 		l.Removed, l.At, l.By, l.Why = true, s.cfg.Now().UTC(), by.Name, why
 		return Changed, s.put(ctx, by, linkTable.Put(l))

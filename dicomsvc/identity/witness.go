@@ -61,10 +61,11 @@ func (w *witnesses) hear(t catalog.Traits) hearing {
 	return h
 }
 
-// cameAlike reports whether an accepted study came under the same ID and description as c.
+// cameAlike reports whether an accepted study came under the same ID and description as c. If somebody has
+// vouched for quite another description, a variant of it will do.
 func (w *witnesses) cameAlike(c catalog.Claim) bool {
 	return slices.ContainsFunc(c.Forerunners(w.studies), func(other catalog.Claim) bool {
-		return other.Own == c.Own && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
+		return (other.Own == c.Own || w.rule.Conflict(other.Own, other.Filed)) && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -23,6 +24,9 @@ type Address struct {
 	Study, Order string
 	// NoIssuer makes Patient match only the patient without an issuer.
 	NoIssuer bool
+	// Former is a patient who was merged into Patient. The files then name that one, and follow the merge. So
+	// they return if the merge is undone.
+	Former catalog.PatientKey
 }
 
 // names reports whether key can be the patient of the address.
@@ -55,7 +59,7 @@ func unclear(text string) error  { return &AddressError{text, status.ErrMalforme
 var identityTags = []dicom.Tag{dicom.PatientName, dicom.PatientBirthDate, dicom.PatientSex}
 
 // Resolve looks an Address up with the rights and limits of the principal. A patient who has no
-// study yet is found on the worklist. Errors: *AddressError, ErrDenied.
+// study yet is found on the worklist, or in the ADT messages. Errors: *AddressError, ErrDenied.
 func (s *Service) Resolve(ctx context.Context, p catalog.Principal, a Address) (*Target, error) {
 	t := &Target{}
 	var found *dicom.Dataset
@@ -107,8 +111,28 @@ func (s *Service) Resolve(ctx context.Context, p catalog.Principal, a Address) (
 	}
 	if t.study != nil {
 		err = s.uncorrect(ctx, t)
+	} else if t.order == nil && a.Former.ID != "" && a.Former != t.key {
+		err = s.nameFormer(ctx, t, a.Former)
 	}
 	return t, err
+}
+
+// nameFormer describes the target as the studies do that came under a merged ID.
+func (s *Service) nameFormer(ctx context.Context, t *Target, former catalog.PatientKey) error {
+	claims, err := s.cfg.Catalog.Claims(ctx, t.key)
+	slices.SortFunc(claims, func(a, b catalog.Claim) int { return a.First.Compare(b.First) })
+	for _, c := range claims { // one that fits the survivor may have been mistyped
+		if c.Named == former && c.Doubt.Kind == 0 && catalog.RuleOf(s.cfg.Catalog).Conflict(c.Own, c.Filed) {
+			t.key = former
+			t.patient = dicom.ItemWith(dicom.PatientID, former.ID, dicom.PatientName, c.Own.Name, dicom.PatientBirthDate, c.Own.BirthDate, dicom.PatientSex, c.Own.Sex)
+			if former.Issuer != "" {
+				t.patient.SetStrings(dicom.IssuerOfPatientID, former.Issuer)
+			}
+			t.Subject = subjectOf(t.patient)
+			break
+		}
+	}
+	return err
 }
 
 // uncorrect gives a target the traits that its study has without the corrections of its patient. These
@@ -221,20 +245,40 @@ func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Addres
 			found = append(found, entry)
 		}
 	}
+	found = slices.DeleteFunc(found, func(d *dicom.Dataset) bool { return !a.names(patientOf(d)) })
+	if len(found) == 0 && err == nil && s.cfg.Guard.PermitsAll(p, access.Query) {
+		found, err = s.admitted(ctx, a)
+	}
 	if err != nil {
 		return nil, err
 	}
-	found = slices.DeleteFunc(found, func(d *dicom.Dataset) bool { return !a.names(patientOf(d)) })
 	choices := map[string]bool{}
 	for _, d := range found {
 		choices["ID^^^"+patientOf(d).Issuer] = true
 	}
 	switch {
 	case len(found) == 0:
-		return nil, notFound("no patient with a study or an order has that ID; check the ID, or schedule an order for a new patient first")
+		return nil, notFound("no patient with a study or an order has that ID, and no ADT message names it; check the ID and its issuer, or schedule an order for a new patient first")
 	case len(choices) > 1:
 		forms := strings.Join(slices.Sorted(maps.Keys(choices)), " or ")
 		return nil, unclear(fmt.Sprintf("several patients have that ID; write it as %s (ID^^^ names a patient without an issuer)", forms))
 	}
 	return s.undoubted(ctx, p, found)
+}
+
+// admitted returns the patient of an address, if ADT messages have named them.
+func (s *Service) admitted(ctx context.Context, a Address) ([]*dicom.Dataset, error) {
+	key := a.Patient
+	if !a.NoIssuer {
+		key.Issuer = cmp.Or(key.Issuer, s.cfg.Issuer)
+	}
+	r, err := adt.Current(ctx, s.cfg.Catalog.Reader, key)
+	if r.Key != key || r.Values[dicom.PatientName] == "" || err != nil {
+		return nil, err
+	}
+	d := dicom.ItemWith(dicom.PatientID, key.ID, dicom.IssuerOfPatientID, key.Issuer)
+	for _, tag := range identityTags {
+		d.SetStrings(tag, r.Values[tag])
+	}
+	return []*dicom.Dataset{d}, nil
 }

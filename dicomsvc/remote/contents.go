@@ -25,6 +25,9 @@ type Contents struct {
 	Series []string
 	// SeriesCounts holds the Number of Series Related Instances of the series that have one.
 	SeriesCounts map[string]int
+	// Listed is the archive's answer about the study, with its patient. It is nil if the archive gives none, or
+	// lists the study under several patients.
+	Listed *dicom.Dataset
 	// Doubt says why the study may have more instances. It is empty if the list is complete.
 	// Only a retrieval of the whole study can settle a doubt.
 	Doubt string
@@ -102,7 +105,8 @@ func (l *lister) doubt(why string) { l.Doubt = cmp.Or(l.Doubt, why) }
 
 // counts asks for the study itself. known is false only if the archive says that it has no such study.
 func (l *lister) counts(ctx context.Context) (known bool, series int, err error) {
-	keys := keysOf(dicom.QueryRetrieveLevel, "STUDY", dicom.NumberOfStudyRelatedSeries, dicom.NumberOfStudyRelatedInstances)
+	keys := keysOf(dicom.QueryRetrieveLevel, "STUDY", dicom.NumberOfStudyRelatedSeries, dicom.NumberOfStudyRelatedInstances,
+		dicom.PatientName, dicom.PatientID, dicom.IssuerOfPatientID, dicom.PatientBirthDate, dicom.PatientSex)
 	for match, err := range l.finder.Find(ctx, with(keys, studyUID, l.study)) {
 		if statusOf(err) != nil || unreadableIn(err) > 0 {
 			return true, series, nil
@@ -114,6 +118,9 @@ func (l *lister) counts(ctx context.Context) (known bool, series int, err error)
 			continue
 		}
 		// An archive lists a study once for each patient that it has the study under.
+		if l.Listed = match; known {
+			l.Listed = nil
+		}
 		known = true
 		if n, ok := match.Int(dicom.NumberOfStudyRelatedInstances); ok {
 			l.Count = max(l.Count, 0) + max(n, 0)

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 )
@@ -252,6 +253,10 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 	if err != nil {
 		return failure(err)
 	}
+	isForRing := handover.IsMarked(q.id) && q.level == dicomsvc.LevelStudy
+	if isForRing && q.id.String(dicom.StudyInstanceUID) == handover.WholeRing {
+		return s.describeRing(ctx, c, yield)
+	}
 	issuer := c.issuerOf(q.id)
 	var stats dicomsvc.QueryStats
 	pending := uint16(0)
@@ -272,7 +277,13 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 		if pending == 0 {
 			pending = q.pending(stats.Described)
 		}
-		if err := yield(s.answer(q, m), pending); err != nil {
+		answer := s.answer(q, m)
+		if isForRing {
+			if err := s.addDossier(ctx, c, m.StudyInstanceUID, answer); err != nil {
+				return failure(err)
+			}
+		}
+		if err := yield(answer, pending); err != nil {
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
@@ -85,19 +86,21 @@ type wanted struct {
 
 // transfer is one C-MOVE or C-GET under way.
 type transfer struct {
-	server   *Server
-	caller   *caller
-	session  uint64
-	progress *dimse.Progress
-	list     []wanted
-	arriving *query.Selection // if set, list is filled in rounds
-	listed   time.Time
-	bare     bool // bulk data stay here
-	cut      *frameCut
-	shipment *exchange.Shipment // nil unless Ship sends the instances
-	isPush   bool               // the ring sends of its own accord
-	stop     func()             // ends the pending responses on a timer, and records what was not sent
-	recorded atomic.Bool        // the audit log has counted the request
+	server    *Server
+	caller    *caller
+	session   uint64
+	progress  *dimse.Progress
+	list      []wanted
+	arriving  *query.Selection // if set, list is filled in rounds
+	listed    time.Time
+	bare      bool // bulk data stay here
+	cut       *frameCut
+	shipment  *exchange.Shipment // nil unless Ship sends the instances
+	to        *query.Addressee   // nil if the instances leave de-identified
+	isForRing bool               // another ring copies the instances
+	isPush    bool               // the ring sends of its own accord
+	stop      func()             // ends the pending responses on a timer, and records what was not sent
+	recorded  atomic.Bool        // the audit log has counted the request
 
 	mu sync.Mutex
 
@@ -115,7 +118,7 @@ func (s *Server) begin(ctx context.Context, r *dimse.FindRequest, operation uint
 	if err != nil {
 		return nil, err
 	}
-	t := &transfer{server: s, caller: c, session: r.Session.ID, progress: p}
+	t := &transfer{server: s, caller: c, session: r.Session.ID, progress: p, isForRing: handover.IsMarked(r.Identifier)}
 	stopReports := t.report()
 	t.stop = func() {
 		stopReports()
@@ -298,6 +301,7 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 	}
 	defer t.stop()
 	g.AssumeRoles()
+	t.to = query.AddresseeOf(s.cfg.Archive.Queries(), t.caller.title)
 	t.bare = r.SOPClass == dimse.WithoutBulkDataGet
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()
@@ -402,6 +406,13 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 	}
 	if in.Whose().Unconfirmed { // refused here, so that the other studies of the request still go
 		return &parcel{err: query.ErrUnconfirmedMove}
+	}
+	in, err := t.to.For(ctx, in)
+	if err != nil {
+		return &parcel{err: err}
+	}
+	if t.isForRing {
+		in = retrieve.WithCharset(t.server.cfg.Archive.Retrieval(), in)
 	}
 	syntaxes := takes(in.SOPClassUID)
 	if len(syntaxes) == 0 {

@@ -81,7 +81,9 @@ func (s *Server) addressesOf(title string) ([]string, error) {
 }
 
 func (s *Server) sendTo(ctx context.Context, title string, addresses []string, t *transfer) error {
-	t.isPush = true
+	if t.isPush = true; t.shipment == nil || !t.shipment.IsDeidentified {
+		t.to = query.AddresseeOf(s.cfg.Archive.Queries(), title)
+	}
 	m := &move{transfer: t, request: &dimse.MoveRequest{Destination: title}, addresses: addresses}
 	if err := cmp.Or(m.run(ctx, ctx), context.Cause(ctx)); err != nil {
 		var rejected *dul.Rejection

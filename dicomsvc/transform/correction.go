@@ -17,12 +17,37 @@ type Correction struct {
 	// KeepsCharset writes the new values in the object's character set if they fit it. Callers that
 	// store the result leave it off: a repeated import must give the bytes that earlier releases gave.
 	KeepsCharset bool
+	// Foreign, unless nil, applies after Change.
+	Foreign *Foreign
 }
 
 // Apply corrects a header. It records the earlier values in the Original Attributes Sequence (PS3.3
 // §C.12.1.1.9), except those that identify another patient. It converts the text to UTF-8 if a new
 // value is not ASCII, unless KeepsCharset applies.
 func (c *Correction) Apply(d *dicom.Dataset) error {
+	err := c.amend(d)
+	if err == nil {
+		c.coerce(d)
+	}
+	return err
+}
+
+// note adds the former values of a change to the Original Attributes Sequence.
+func (c *Correction) note(d, before *dicom.Dataset, reason string) {
+	note := &dicom.Dataset{}
+	note.Set(dicom.Element{Tag: dicom.ModifiedAttributesSequence, VR: dicom.SQ, Items: []*dicom.Dataset{before}})
+	note.SetStrings(dicom.AttributeModificationDateTime, c.Change.At.UTC().Format("20060102150405.000000")+"+0000")
+	note.SetStrings(dicom.ModifyingSystem, "OSTEON")
+	note.SetStrings(dicom.SourceOfPreviousValues)
+	note.SetStrings(dicom.ReasonForTheAttributeModification, reason)
+	var notes []*dicom.Dataset
+	if el := d.Get(dicom.OriginalAttributesSequence); el != nil {
+		notes = slices.Clone(el.Items)
+	}
+	d.Set(dicom.Element{Tag: dicom.OriginalAttributesSequence, VR: dicom.SQ, Items: append(notes, note)})
+}
+
+func (c *Correction) amend(d *dicom.Dataset) error {
 	dicom.NameCharset(d, c.Charset)
 	if c.ReceivedIn == "" { // without a catalog, only the object says in which study it was received
 		known := *c
@@ -51,17 +76,7 @@ func (c *Correction) Apply(d *dicom.Dataset) error {
 	if before.Len() == 0 {
 		return nil
 	}
-	note := &dicom.Dataset{}
-	note.Set(dicom.Element{Tag: dicom.ModifiedAttributesSequence, VR: dicom.SQ, Items: []*dicom.Dataset{before}})
-	note.SetStrings(dicom.AttributeModificationDateTime, c.Change.At.UTC().Format("20060102150405.000000")+"+0000")
-	note.SetStrings(dicom.ModifyingSystem, "OSTEON")
-	note.SetStrings(dicom.SourceOfPreviousValues)
-	note.SetStrings(dicom.ReasonForTheAttributeModification, "CORRECT")
-	var notes []*dicom.Dataset
-	if el := d.Get(dicom.OriginalAttributesSequence); el != nil {
-		notes = slices.Clone(el.Items)
-	}
-	d.Set(dicom.Element{Tag: dicom.OriginalAttributesSequence, VR: dicom.SQ, Items: append(notes, note)})
+	c.note(d, before, "CORRECT")
 	d.Elements = slices.DeleteFunc(d.Elements, func(el dicom.Element) bool { return before.Get(el.Tag) != nil })
 	for _, tag := range neverAbsent {
 		if before.Get(tag) != nil {

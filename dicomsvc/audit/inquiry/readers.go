@@ -144,6 +144,8 @@ func deedOf(r *audit.Record) (did string, released bool) {
 	case act == access.Retrieve:
 		did = retrievalOf(r)
 		return did, did != "listed"
+	case r.Operation == "read HL7 message":
+		return "viewed", false
 	case r.Operation == "preview upload":
 		return "listed", false
 	case r.Operation == "create link":

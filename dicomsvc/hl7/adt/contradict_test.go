@@ -35,7 +35,6 @@ func TestAContradictingMessageAppliesOnlyAfterAnAnswer(t *testing.T) {
 		s.apply(m)
 		s.want(study, "1|Nord^Nina|19400302|F")
 		s.wantDoubts(identity.OtherPerson)
-		go s.cfg.Identity.Run(s.ctx)
 		open, err := s.cfg.Identity.Doubts(s.ctx, catalog.Principal{})
 		s.must(err)
 		_, err = s.cfg.Identity.Settle(s.ctx, catalog.Principal{}, open[0].ID, identity.AnswerApply, "checked")

@@ -261,11 +261,7 @@ func TestOrderOfAnotherPersonIsNotRenamed(t *testing.T) {
 	w.send("ADT^A08", "PID|1||100^^^NORTH||WEST^NINA||19400202")
 	w.want("2|SUED^SAM|19600101\nA1|WEST^NINA|19400202", accession, name, born)
 
-	ctx, stop := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer stop()
-	running.Go(func() { w.archive.Identities().Run(ctx) })
+	ctx := t.Context()
 	open, err := w.archive.Identities().Doubts(ctx, system)
 	if len(open) != 1 || !effect.Doubt {
 		t.Fatalf("got the questions %v, %v after %+v; want one", open, err, effect)
@@ -312,7 +308,6 @@ func TestOrderOfAnotherPersonUnderARetiredID(t *testing.T) {
 			var running sync.WaitGroup
 			defer running.Wait()
 			defer stop()
-			running.Go(func() { w.archive.Identities().Run(ctx) })
 			open, err := w.archive.Identities().Doubts(ctx, system)
 			w.must(err)
 			_, err = w.archive.Identities().Settle(ctx, system, open[0].ID, identity.AnswerApply, "checked")

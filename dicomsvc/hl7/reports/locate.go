@@ -107,12 +107,16 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 		case err != nil:
 			return err
 		case m.Attributes.String(k.Tag) != k.Values[0]: // the search took a character for a wildcard
-		case slices.Contains(found.own, m.PatientKey):
+		case slices.Contains(found.own, m.PatientKey), slices.Contains(a.Patients, m.PatientKey): // one in question follows no merge
 			ofOwn = append(ofOwn, m)
 		case slices.Contains(found.linked, m.PatientKey):
 			ofLinked = append(ofLinked, m)
 		case byUID || mayShareNumbers(m.PatientKey, found.patient):
-			found.strangers = appendNew(found.strangers, m.PatientKey)
+			if isByChance, err := s.isByChance(ctx, a, k, m); err != nil {
+				return err
+			} else if !isByChance {
+				found.strangers = appendNew(found.strangers, m.PatientKey)
+			}
 		}
 	}
 	var movedIn []exam
@@ -147,6 +151,20 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 		}
 	}
 	return err
+}
+
+// isByChance reports whether another patient's study only happens to have a report's accession number.
+// It then came from another hospital, and the report's patient has an order of their own with that number.
+func (s *Service) isByChance(ctx context.Context, a address, k catalog.Key, m *catalog.Match) (bool, error) {
+	if k.Tag != dicom.AccessionNumber {
+		return false, nil
+	}
+	e, err := s.exam(ctx, m.StudyInstanceUID)
+	if err != nil || mayShareIssuer(e.stored.PatientKey, a.Patients[0]) {
+		return false, err
+	}
+	ordered, err := s.orderedAs(ctx, k.Values[0], a.Patients)
+	return len(ordered) > 0 && !slices.Contains(ordered, m.StudyInstanceUID), err
 }
 
 // orderedAs returns the UIDs of the studies that the worklist has for a patient under an accession number.

@@ -73,6 +73,7 @@ func (p person) traits() catalog.Traits { return catalog.Traits{Name: p.Name, Bi
 
 // An exam is a study as it is served, and as its instances were stored.
 type exam struct {
+	beforeMerge    []catalog.Traits
 	served, stored *catalog.Study
 	is, was        person
 	// move is the ID of the correction that last gave the study to another patient, or empty.
@@ -95,13 +96,33 @@ func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
 	if e.is, err = personOf(e.served); err == nil {
 		e.was, err = personOf(e.stored)
 	}
+	if err == nil && (move != nil || e.stored.PatientKey != e.served.PatientKey) {
+		e.beforeMerge, err = s.beforeMerge(ctx, uid)
+	}
 	return e, err
+}
+
+// beforeMerge returns the accepted descriptions under a study's ID, if that ID was merged away.
+func (s *Service) beforeMerge(ctx context.Context, uid string) (list []catalog.Traits, _ error) {
+	own, err := s.reader().Claim(ctx, uid)
+	if err != nil || own.Named == own.Patient {
+		return nil, err
+	}
+	claims, err := s.reader().Claims(ctx, own.Patient)
+	rule := catalog.RuleOf(s.cfg.Catalog)
+	for _, c := range claims {
+		if c.Named == own.Named && c.Doubt.Kind == 0 && !slices.Contains(list, c.Own) && !rule.Conflict(c.Own, own.Own) {
+			list = append(list, c.Own)
+		}
+	}
+	return list, err
 }
 
 // contradicts reports whether the study is of somebody else than p. A sender that has not heard of
 // a merge or a correction still describes the patient as the images do.
 func (e exam) contradicts(p person) bool {
-	asStored := e.move == "" && e.rule.Same(e.was.traits(), p.traits())
+	fits := func(t catalog.Traits) bool { return e.rule.Same(t, p.traits()) }
+	asStored := e.move == "" && fits(e.was.traits()) || slices.ContainsFunc(e.beforeMerge, fits)
 	return e.rule.Conflict(p.traits(), e.is.traits()) && !asStored
 }
 
@@ -133,6 +154,8 @@ func (s *Service) eachMoved(ctx context.Context, r *catalog.Reader, uid string, 
 func changedPerson(ctx context.Context, r *catalog.Reader, v Version, e exam) (bool, error) {
 	// An ordinary move identifies an unknown patient, or gives the same person another ID.
 	isOrdinary := func(was person) bool { return e.rule.Identifies(was.traits(), e.is.traits()) }
+	// A curator has said that a description which said too little is the patient's.
+	isConfirmed := e.stored.PatientKey == e.served.PatientKey && !e.rule.Conflict(e.was.traits(), e.is.traits())
 	study := e.served.StudyInstanceUID
 	for _, series := range slices.Compact(v.Series()) {
 		for in, err := range r.Served(ctx, study, series) {
@@ -140,7 +163,7 @@ func changedPerson(ctx context.Context, r *catalog.Reader, v Version, e exam) (b
 				return false, err
 			}
 			if in.Instance.StudyInstanceUID == study {
-				if v.move != e.move && (v.move != "" || !isOrdinary(e.was)) {
+				if v.move != e.move && (v.move != "" || !isOrdinary(e.was) && !isConfirmed) {
 					return true, nil
 				}
 				continue

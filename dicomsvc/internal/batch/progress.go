@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -90,6 +91,9 @@ func (s *Service) progress(ctx context.Context, p catalog.Principal, h *head) (P
 			return out, err
 		}
 		out.Erased -= *n
+	}
+	if out.Erased > 0 { // a label may name the erased patient
+		out.Add, out.Remove = slices.Repeat([]string{erasedLabel}, len(h.Add)), slices.Repeat([]string{erasedLabel}, len(h.Remove))
 	}
 	switch {
 	case out.Waiting+out.Active+out.Cancelled == 0:
@@ -184,3 +188,6 @@ func (s *Service) describe(ctx context.Context, c *access.Call, it *item) (Probl
 	}
 	return out, err
 }
+
+// erasedLabel stands for each label of a batch of which a study was erased.
+const erasedLabel = "(erased)"

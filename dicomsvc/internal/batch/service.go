@@ -85,6 +85,9 @@ func passes(ctx context.Context, err error) bool {
 func (s *Service) check(ctx context.Context, p catalog.Principal, h *head, it *item) error {
 	act := actions[h.Action]
 	err := s.refusal(ctx, p, act, it)
+	if err == nil && p.Door != access.DoorBatch { // emergency access does not count
+		err = s.refusal(ctx, h.delegate(), act, it)
+	}
 	if err != nil {
 		s.guard.Note(ctx, access.Record{Who: p, Action: act, Operation: "run a batch", Object: "batch " + h.id, Study: it.Study}, err)
 	}

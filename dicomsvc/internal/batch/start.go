@@ -91,7 +91,7 @@ func (s *Service) Start(ctx context.Context, p catalog.Principal, q Request) (_ 
 	if err != nil {
 		return Progress{}, err
 	}
-	list, err := s.newItems(ctx, c.Who, h, studies, q.Patients)
+	list, err := s.newItems(ctx, h, studies, q.Patients)
 	if c.Instances = len(list); err == nil {
 		err = s.save(ctx, list...) // items without a head do nothing, and expire
 	}
@@ -226,7 +226,7 @@ func distinctUIDs(typed []string) (uids []string, _ error) {
 }
 
 // newItems notes the patient of each study, and completes h.
-func (s *Service) newItems(ctx context.Context, p catalog.Principal, h *head, uids []string, chosen map[string]Patient) ([]*item, error) {
+func (s *Service) newItems(ctx context.Context, h *head, uids []string, chosen map[string]Patient) ([]*item, error) {
 	now, err := catalog.NewHolder(ctx, s.cfg.Catalog.Reader)
 	if err != nil {
 		return nil, err
@@ -238,7 +238,7 @@ func (s *Service) newItems(ctx context.Context, p catalog.Principal, h *head, ui
 			return nil, status.Undecided(err)
 		}
 		was, stated := chosen[uid]
-		switch study, err := s.study(ctx, p, actions[h.Action], uid); {
+		switch study, err := s.study(ctx, h.delegate(), actions[h.Action], uid); {
 		case errors.Is(err, errNoStudy):
 			it.end(0, err)
 		case err != nil:

@@ -21,6 +21,8 @@ const (
 	Weak       Kind = "weak"       // its pack would not survive the loss of a site
 	Unproven   Kind = "unproven"   // the source may have more than it lists
 	Unreadable Kind = "unreadable" // one side did not answer
+	Misfiled   Kind = "patient"    // the ring has the study under another patient than the source lists
+	Lacking    Kind = "lacking"    // the source is a ring, and a hold or a rejection has not come along
 )
 
 // These differences are for information.
@@ -31,11 +33,12 @@ const (
 	Gone     Kind = "gone"      // the source had it earlier, and neither side has it now
 	Empty    Kind = "empty"     // the study has no instance at the source
 	Counted  Kind = "counted"   // the study was retrieved whole, but cannot be compared by UID
+	Left     Kind = "left"      // rejected images or a link stay at the source, or a curator has moved the study
 )
 
 func (k Kind) blocks() bool {
 	switch k {
-	case Deleted, Rejected, OnlyHere, Gone, Empty, Counted:
+	case Deleted, Rejected, OnlyHere, Gone, Empty, Counted, Left:
 		return false
 	}
 	return true

@@ -71,8 +71,9 @@ func (s *Service) Report(ctx context.Context, p catalog.Principal, req ReportReq
 
 type report struct {
 	*Service
-	req ReportRequest
-	by  catalog.Principal
+	req    ReportRequest
+	by     catalog.Principal
+	issuer string // of the IDs for which the source lists none
 	// failures counts the requests in a row that the source has not answered.
 	failures atomic.Int32
 
@@ -153,10 +154,10 @@ func (r *report) list(ctx context.Context, studies *catalog.Tape) (inList int, e
 	if err != nil && !status.IsNotFound(err) {
 		return 0, err
 	}
-	issuer := r.issuerOf(r.req.Source, job.Issuer)
+	r.issuer = r.issuerOf(r.req.Source, job.Issuer)
 	listing, err := source.Studies(ctx, studyKeys(), func(answer *dicom.Dataset) error {
 		r.tell(Progress{Phase: "listing", Done: studies.Len() + 1})
-		return studies.Add(listedOf(answer, issuer).fields()...)
+		return studies.Add(listedOf(answer, r.issuer).fields()...)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("list the studies of %s: %w", r.req.Source, err)
@@ -169,6 +170,9 @@ func (r *report) list(ctx context.Context, studies *catalog.Tape) (inList int, e
 	}
 	if inList = studies.Len(); inList == 0 {
 		doubts.note(Unproven, "", "", "the source lists no study; check that it lets this ring query all studies")
+	}
+	if err := noteHidden(ctx, source, &doubts); err != nil {
+		return 0, fmt.Errorf("ask %s about its rejected studies: %w", r.req.Source, err)
 	}
 	r.add(ctx, &doubts)
 	return inList, r.addUnlisted(ctx, studies)

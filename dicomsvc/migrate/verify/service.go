@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/retrieve"
@@ -30,11 +31,13 @@ type Signer interface {
 
 // Config is what a Service needs.
 type Config struct {
-	Guard   *access.Guard
-	Catalog *catalog.Catalog
-	Backlog *backlog.Queue
-	Ring    *cluster.View
-	Source  *retrieve.Source
+	// Identities lets a report compare the links between patients. It may be nil.
+	Identities *identity.Service
+	Guard      *access.Guard
+	Catalog    *catalog.Catalog
+	Backlog    *backlog.Queue
+	Ring       *cluster.View
+	Source     *retrieve.Source
 	// Open returns another archive that acts for p.
 	Open   func(ctx context.Context, p catalog.Principal, title string) (peer.Archive, error)
 	Signer Signer

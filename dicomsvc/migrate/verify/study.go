@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/remote"
@@ -35,7 +36,7 @@ func (r *report) compare(ctx context.Context, source peer.Archive, study listed,
 func (r *report) compareOnce(ctx context.Context, source peer.Archive, study listed, inList bool) (*finding, error) {
 	c := &comparison{finding: finding{study: study, studies: 1}, source: r.req.Source, nodes: r.cfg.Ring.Nodes()}
 	failure, err := r.patiently(ctx, func() (err error) {
-		c.contents, err = source.Contents(ctx, study.uid)
+		c.contents, c.copied, err = describe(ctx, source, study.uid)
 		return err
 	})
 	if err != nil {
@@ -70,7 +71,9 @@ func (r *report) compareOnce(ctx context.Context, source peer.Archive, study lis
 		if !inList {
 			c.note(Unproven, "", "", "the source has the study, but left it out of its list, so it may leave out others; if the study is new, repeat the report")
 		}
-		err = c.run(ctx)
+		if err = c.run(ctx); err == nil && len(c.held) > 0 {
+			err = r.compareKnowledge(ctx, c)
+		}
 	}
 	return &c.finding, err
 }
@@ -80,6 +83,7 @@ type comparison struct {
 	finding
 	source   string
 	contents remote.Contents
+	copied   handover.Copy
 	record   ledger.Study
 	inLedger bool
 	erased   bool // the whole study was deleted or erased in the ring

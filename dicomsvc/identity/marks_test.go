@@ -91,8 +91,11 @@ func (c *clinic) ids(list []Doubt, err error) (ids []string) {
 }
 
 func TestMarkedDuplicatesEqualAScanOfAllPatients(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range uint64(6) {
 		c, ctx, random := newClinic(t), t.Context(), rand.New(rand.NewPCG(seed, 1))
+		if seed%2 == 1 {
+			c.must(nil, c.s.propose(ctx, setting.Edition.Put(catalog.EditionVerdicts)))
+		}
 		var open []string
 		for step := range 40 {
 			a := random.IntN(8)
@@ -111,12 +114,10 @@ func TestMarkedDuplicatesEqualAScanOfAllPatients(t *testing.T) {
 			}
 			for _, when := range []string{"before", "after"} {
 				var want []string
-				shared, err := c.s.scan(ctx)
-				c.must(nil, err)
-				for traits, keys := range shared {
-					want = append(want, c.ids(c.s.undecidedPairs(ctx, traits, keys))...)
+				for n := range 8 {
+					want = append(want, c.ids(Register{c.s}.DuplicatesOf(ctx, numbered(n)))...)
 				}
-				slices.Sort(want)
+				want = slices.Compact(slices.Sorted(slices.Values(want)))
 				if open = c.ids(c.s.Doubts(ctx, curator)); !slices.Equal(open, want) {
 					t.Fatalf("seed %d, step %d, %s the check: got %v, want %v", seed, step, when, open, want)
 				}
@@ -128,10 +129,13 @@ func TestMarkedDuplicatesEqualAScanOfAllPatients(t *testing.T) {
 
 func TestAListOfDuplicatesReadsNoDecidedPairs(t *testing.T) {
 	c, ctx := newClinic(t), t.Context()
+	c.must(nil, c.s.propose(ctx, setting.Edition.Put(catalog.EditionVerdicts)))
 	rowsWith := func(pairs int) int64 {
 		for n := c.studies; n < 2*pairs; n += 2 {
-			c.store(n, "Nord^Nina", fmt.Sprint(1900+n, "0405"))
-			c.store(n+1, "Nord^Nina", fmt.Sprint(1900+n, "0405"))
+			name := fmt.Sprintf("Nord%c%c^Nina", 'a'+n%26, 'a'+n/26)
+			born := time.Date(1900+n, 4, 5+3*n, 0, 0, 0, 0, time.UTC).Format("20060102")
+			c.store(n, name, born)
+			c.store(n+1, name, born)
 			if c.must(nil, c.s.Check(ctx)); n > 0 {
 				c.must(c.s.Link(ctx, curator, Change{Patient: numbered(n), Other: numbered(n + 1)}))
 			}
