@@ -24,5 +24,11 @@ func (n *Node) newReporter() *health.Reporter {
 		Migrations: n.transfer.Migrations().Summary, Sends: n.transfer.Dispatch.Backlogs,
 		Queue: n.transfer.Dispatch.All(), SyslogWaiting: n.audit.replicas.Queue().Waiting,
 		Instances: a.Instances, Open: a.Open, Alerts: n.alerts,
+		Questions: func() *health.Questions {
+			if s, isKnown := n.api.Desk().Summary(); isKnown {
+				return new(health.Questions(s))
+			}
+			return nil
+		},
 	})
 }

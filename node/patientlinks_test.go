@@ -272,7 +272,7 @@ func (r *linkRing) testDuplicates(t *testing.T) {
 		}
 	}
 	r.store(t, "D1^^^N", "Müller^Anna^Maria", "19800102", "F")
-	r.store(t, "D7^^^S", "Müller^Anna", "19800103", "F")
+	r.store(t, "D7^^^S", "Müller^Anna", "19650607", "F")
 	r.store(t, "D8^^^S", "Müller^Anna", "19800102", "M")
 	r.wantDoubts(t, "D")
 	r.store(t, "D2^^^S", "MULLER^ANNA", "19800102", "F")

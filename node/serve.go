@@ -72,7 +72,7 @@ func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 	loops.Go(func() { n.history.Run(run) })
 	limits := &line.Keeper{Member: n.member, Scheduler: n.scheduler, Now: n.env.Now}
 	loops.Go(func() { limits.Run(run) })
-	loops.Go(func() { n.member.Jobs().Run(run, nil, statistics.Job(n.member.Catalog())) })
+	loops.Go(func() { n.member.Jobs().Run(run, nil, statistics.Job(n.member.Catalog()), n.api.Desk().Job()) })
 	tenure := cluster.Until(run, n.member.Tenure()) // for work that a node must stop once it is left behind
 	loops.Go(func() { n.follower.Run(tenure, n.archive, n.hospital.Inbox()) })
 	loops.Go(func() {

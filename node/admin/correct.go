@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/node/config"
+	"osteon/node/internal/desk"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
@@ -34,6 +34,8 @@ type CorrectionRequest struct {
 	To      string `json:"to,omitempty"`
 	ToStudy string `json:"toStudy,omitempty"`
 	New     bool   `json:"new,omitempty"`
+	// Alike makes a study move take along the other studies under its ID that have the same description.
+	Alike bool `json:"alike,omitempty"`
 	// Values are attributes by keyword.
 	Values map[string]string `json:"values,omitempty"`
 	Why    string            `json:"why"`
@@ -90,6 +92,13 @@ type Question struct {
 	Differences []curate.Difference `json:"differences,omitempty"`
 	// Consequences come with Differences if an answer can change the patient of a study.
 	Consequences *curate.Consequences `json:"consequences,omitempty"`
+	// Descriptions groups the studies under the Patient ID by what they say. It is in a search, and in the
+	// answer about one question. For a question about an instance it describes only that study.
+	Descriptions []Description `json:"descriptions,omitempty"`
+	// InCare, Source and Site are only in a search. Source is the AE title that sent the study or the instance.
+	InCare bool   `json:"inCare,omitempty"`
+	Source string `json:"source,omitempty"`
+	Site   string `json:"site,omitempty"`
 	// Doubt is set if the question is about patients. It then names no instance, series or study.
 	Doubt *Doubt `json:"doubt,omitempty"`
 }
@@ -107,6 +116,7 @@ type correctionAPI struct {
 	query  *query.Service
 	curate *curate.Service
 	trail  *trailAPI
+	desk   *desk.Desk
 }
 
 func kindOf(word string) (catalog.CorrectionKind, error) {
@@ -153,7 +163,7 @@ func (req CorrectionRequest) decision(caller call, queries *query.Service) (cura
 	} else if err == nil && req.To != "" {
 		c.To, err = exactPatient(caller, queries, req.To)
 	}
-	return curate.Decision{Correction: c, Values: req.Values, New: req.New, Instance: cmp.Or(typedUID(req.Instance), req.Instance)}, err
+	return curate.Decision{Correction: c, Values: req.Values, New: req.New, Alike: req.Alike, Instance: cmp.Or(typedUID(req.Instance), req.Instance)}, err
 }
 
 func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
@@ -181,7 +191,7 @@ func correctionOf(r *catalog.CorrectionRecord, by func(catalog.Principal) string
 		Values: valuesText(r.PatientAttributes, r.Attributes), Why: r.Why, By: by(r.By), At: r.At, Image: r.Image,
 	}
 	if r.QC != 0 {
-		c.Question = questionID(r.QC, r.Version)
+		c.Question = desk.IDOf(r.QC, r.Version)
 	}
 	if r.Undone() {
 		c.UndoneBy, c.UndoneAt, c.UndoneWhy = by(r.UndoneBy), &r.UndoneAt, r.UndoneWhy
@@ -276,14 +286,9 @@ func (h *correctionAPI) patient(c call) (Patient, error) {
 	return report, nil
 }
 
-// questionID names a question on the command line: its kind and the beginning of the version that it is about.
-func questionID(kind catalog.QCKind, v catalog.VersionID) string {
-	return kind.String() + "-" + hex.EncodeToString(v[:8])
-}
-
 func questionOf(item catalog.QCItem) Question {
 	return Question{
-		ID: questionID(item.Kind, item.Version), Kind: item.Kind.String(), SOPInstanceUID: item.SOPInstanceUID, Study: item.StudyInstanceUID,
+		ID: desk.IDOf(item.Kind, item.Version), Kind: item.Kind.String(), SOPInstanceUID: item.SOPInstanceUID, Study: item.StudyInstanceUID,
 		Series: item.SeriesInstanceUID, ServedStudy: item.ServedStudy, At: item.At,
 	}
 }
@@ -297,25 +302,23 @@ func (h *correctionAPI) questions(c call) ([]Question, error) {
 	return questions, err
 }
 
+func (h *correctionAPI) find(c call) (desk.Question, error) {
+	return h.desk.Find(c.ctx, c.by, strings.ToLower(parse.Trim(c.path("id"))))
+}
+
 func (h *correctionAPI) question(c call) (catalog.QCItem, error) {
-	list, err := h.curate.Questions(c.ctx, c.by)
-	if err != nil {
-		return catalog.QCItem{}, err
-	}
-	for _, item := range list {
-		if questionID(item.Kind, item.Version) == strings.ToLower(parse.Trim(c.path("id"))) {
-			return item, nil
-		}
-	}
-	return catalog.QCItem{}, fmt.Errorf("%w: quality control has no such open question; see osteon qc list", config.ErrNotFound)
+	q, err := h.find(c)
+	return q.Item, err
 }
 
 func (h *correctionAPI) showQuestion(c call) (Question, error) {
-	item, err := h.question(c)
+	found, err := h.find(c)
 	if err != nil {
 		return Question{}, err
 	}
+	item := found.Item
 	q := questionOf(item)
+	q.Descriptions = found.Descriptions
 	if q.Consequences, err = h.curate.AnswerConsequences(c.ctx, c.by, item); err != nil {
 		return Question{}, err
 	}

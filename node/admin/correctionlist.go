@@ -22,7 +22,7 @@ func (h *correctionAPI) list(c call, p page) ([]Correction, string, error) {
 }
 
 func (h *correctionAPI) search(c call, p page) (_ []Correction, next string, err error) {
-	f := curate.Selection{Sender: c.query.Get("sender"), User: c.query.Get("user"), Table: c.query.Get("table")}
+	f := curate.Selection{Sender: c.query.Get("sender"), User: c.query.Get("user"), Table: c.query.Get("table"), Batch: c.query.Get("batch")}
 	for name, at := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if text := c.query.Get(name); text != "" {
 			if *at, err = time.Parse(time.RFC3339, text); err != nil {
@@ -85,6 +85,9 @@ func (a curationClient) EachCorrection(ctx context.Context, f curate.Selection, 
 			"sender": {f.Sender}, "user": {f.User}, "table": {f.Table},
 			"since": {f.Since.Format(time.RFC3339Nano)}, "until": {f.Until.Format(time.RFC3339Nano)},
 		}
+	}
+	if f.Batch != "" {
+		query.Set("batch", f.Batch)
 	}
 	query.Set(pageSizeParameter, strconv.Itoa(pageSizeMax))
 	return eachItem(ctx, a.conn, path, query, visit)

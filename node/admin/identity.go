@@ -45,6 +45,8 @@ type Doubt struct {
 	// Message is the ID of the HL7 message that raised the question.
 	Message string            `json:"message,omitempty"`
 	Answers []identity.Answer `json:"answers"`
+	// Sure is set for likely duplicates that need no review.
+	Sure bool `json:"sure,omitempty"`
 }
 
 // identityAPI serves patient links, and adds the doubts about patients to quality control.
@@ -126,11 +128,11 @@ func (h *identityAPI) questions(c call) ([]Question, error) {
 }
 
 func doubtQuestion(d identity.Doubt) Question {
-	doubt := &Doubt{Patients: append([]identity.Identity{}, d.Identities...), Why: d.Why, Message: d.Message, Answers: d.Answers()}
+	doubt := &Doubt{Patients: append([]identity.Identity{}, d.Identities...), Why: d.Why, Message: d.Message, Answers: d.Answers(), Sure: d.Sure}
 	return Question{ID: d.ID, Kind: string(d.Kind), At: d.At, Doubt: doubt}
 }
 
-// imageQuestion matches the IDs that questionID makes.
+// imageQuestion matches the IDs that desk.IDOf makes.
 var imageQuestion = regexp.MustCompile(`^(digest|place|patient|erased|identity|order|move)-[0-9a-f]*$`)
 
 // doubtID returns the ID in the path, unless it is that of a question about an image.

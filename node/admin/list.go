@@ -37,6 +37,9 @@ type PatientFilter struct {
 	// Name is words in any order and case. Each word must begin a word of the patient's name. When
 	// no name matches that way, the words may stand anywhere inside the words of the name.
 	Name string `json:"name,omitempty"`
+	// Text is a search as in the console's study list: names, parts of IDs and dates of birth in any order. With
+	// it, the other fields match as they do there, and the result has no pages.
+	Text string `json:"text,omitempty"`
 	// Limit is the most results to return, 1 to 10,000.
 	Limit int `json:"limit"`
 }
@@ -79,6 +82,9 @@ func (h *studyAPI) list(c call) ([]StudyLine, error) {
 }
 
 func (h *studyAPI) findStudies(c call, f StudyFilter) (StudyList, error) {
+	if parse.Trim(f.Text) != "" {
+		return h.studiesByText(c, f)
+	}
 	dates, err := parseDateRange(f.Date)
 	if err != nil {
 		return StudyList{}, err
@@ -102,20 +108,26 @@ func (h *studyAPI) findStudies(c call, f StudyFilter) (StudyList, error) {
 	if err != nil {
 		return StudyList{}, err
 	}
-	list := StudyList{Studies: make([]StudyLine, len(matches)), More: more}
+	lines, err := h.linesOf(c, matches)
+	return StudyList{Studies: lines, More: more}, err
+}
+
+// linesOf describes some studies, the newest first.
+func (h *studyAPI) linesOf(c call, matches []*catalog.Match) ([]StudyLine, error) {
+	lines := make([]StudyLine, len(matches))
 	for i, m := range matches {
 		if m.Absent {
-			list.Studies[i] = uncopiedLine(m)
+			lines[i] = uncopiedLine(m)
 			continue
 		}
 		study, err := h.backlog.Study(c.ctx, backlog.AboutStudy(m.StudyInstanceUID))
 		if err != nil {
-			return StudyList{}, err
+			return nil, err
 		}
-		list.Studies[i] = studyLine(m, study)
+		lines[i] = studyLine(m, study)
 	}
-	slices.SortStableFunc(list.Studies, func(a, b StudyLine) int { return cmp.Compare(b.Date, a.Date) })
-	return list, nil
+	slices.SortStableFunc(lines, func(a, b StudyLine) int { return cmp.Compare(b.Date, a.Date) })
+	return lines, nil
 }
 
 // uncopiedLine describes a study that a migration has listed, but not copied yet.
@@ -146,6 +158,9 @@ func studyLine(m *catalog.Match, study *catalog.Study) StudyLine {
 }
 
 func (h *studyAPI) findPatients(c call, f PatientFilter) (PatientList, error) {
+	if parse.Trim(f.Text) != "" {
+		return h.patientsByText(c, f)
+	}
 	matches, more, err := h.search(c, catalog.Query{Level: catalog.LevelPatient}, f, func(*catalog.Match) bool { return true })
 	list := PatientList{Patients: make([]curate.PatientSummary, len(matches)), More: more}
 	for i, m := range matches {
@@ -184,14 +199,13 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 	if pasted, meant, ok := pastedPatient(f.Patient); ok {
 		id, issuers, hasIssuer = pasted, meant, len(meant) > 0
 	}
-	q.Extended.Names = catalog.NamesByPrefix
 	keys := append(q.Keys, catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
 	for i, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
 		if p.token != "" && i != pattern {
 			continue
 		}
 		passed := q.Offset
-		q.Keys = append(keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
+		q.Keys, q.Extended.Names = append(keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name.key}}), name.how
 		for m, err := range h.query.Search(c.ctx, c.by, &q) {
 			switch {
 			case err != nil:
@@ -212,14 +226,22 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 	return matches, false, nil
 }
 
-// namePatterns returns the keys to try in turn for a typed name. The first is answered from the
-// index of words. The second matches inside words, and reads every name.
-func namePatterns(name string) []string {
+// A namePattern is a key for Patient's Name, and how it matches.
+type namePattern struct {
+	key string
+	how catalog.NameMatching
+}
+
+// namePatterns returns the keys to try in turn for a typed name. The second matches inside words.
+func namePatterns(name string) []namePattern {
 	words := strings.FieldsFunc(name, func(r rune) bool { return r == ' ' || r == ',' || r == '^' })
-	if len(words) == 0 {
-		return []string{name}
+	switch {
+	case len(words) == 0:
+		return []namePattern{{name, catalog.NamesByPrefix}}
+	case strings.ContainsAny(name, `*?=\`):
+		return []namePattern{{name, catalog.NamesByPrefix}, {"*" + strings.Join(words, "* *") + "*", catalog.NamesByPrefix}}
 	}
-	return []string{name, "*" + strings.Join(words, "* *") + "*"}
+	return []namePattern{{name, catalog.NamesAsTyped}, {name, catalog.NamesAsTyped | catalog.NamesInWords}}
 }
 
 // parseDateRange turns a typed day or range of days into a DICOM range (PS3.4 §C.2.2.2.5). An empty

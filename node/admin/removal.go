@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/query"
 	"osteon/node/member"
 	"osteon/node/safety"
@@ -34,13 +35,14 @@ func (r RemovalRequest) of(study string) curate.Removal {
 
 // removalAPI serves rejection, deletion, retention and the requests that need two approvers.
 type removalAPI struct {
-	query   *query.Service
-	member  *member.Member
-	cat     *catalog.Catalog
-	guard   *access.Guard
-	policy  *safety.Policy
-	backlog *backlog.Queue
-	curate  *curate.Service
+	identities *identity.Service
+	query      *query.Service
+	member     *member.Member
+	cat        *catalog.Catalog
+	guard      *access.Guard
+	policy     *safety.Policy
+	backlog    *backlog.Queue
+	curate     *curate.Service
 	// uncopied returns the studies of a patient that a migration has only listed.
 	uncopied func(context.Context, catalog.PatientKey) ([]string, error)
 	now      func() time.Time

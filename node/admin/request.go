@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/identity"
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -73,6 +74,9 @@ type RequestRecord struct {
 	Approvals []string   `json:"approvals"` // names of approvers
 	Ends      *time.Time `json:"ends,omitempty"`
 	Ended     *time.Time `json:"ended,omitempty"`
+
+	// Duplicates are the patients who are likely the same person as Patient. The erasure keeps them.
+	Duplicates []string `json:"duplicates,omitempty"`
 
 	// Of an erasure: how much is gone, and what was kept.
 	Erased    int    `json:"erased,omitempty"`
@@ -274,9 +278,21 @@ func (h *removalAPI) requests(c call) (s Safeguards, err error) {
 	}
 	requests, err := h.cat.Requests(c.ctx)
 	for _, r := range requests {
-		s.Requests = append(s.Requests, h.requestRecord(r))
+		record := h.requestRecord(r)
+		if r.Patient.ID != "" && r.Ended.IsZero() && h.guard.PermitsAll(c.by, access.Query) && err == nil {
+			record.Duplicates, err = h.duplicatesOf(c, r.Patient)
+		}
+		s.Requests = append(s.Requests, record)
 	}
 	return s, err
+}
+
+func (h *removalAPI) duplicatesOf(c call, patient catalog.PatientKey) (others []string, _ error) {
+	list, err := identity.Register{Service: h.identities}.DuplicatesOf(c.ctx, patient)
+	for _, d := range list {
+		others = append(others, patientText(d.Patients[1-slices.Index(d.Patients, patient)]))
+	}
+	return others, err
 }
 
 func (h *removalAPI) requestRecord(r *catalog.RequestRecord) RequestRecord {

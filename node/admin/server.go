@@ -33,6 +33,7 @@ import (
 	"osteon/node/history"
 	"osteon/node/idp"
 	"osteon/node/internal/alert"
+	"osteon/node/internal/desk"
 	"osteon/node/internal/restore"
 	"osteon/node/keys"
 	"osteon/node/listen"
@@ -136,14 +137,14 @@ func New(cfg Config) *Server {
 		safe:   &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller, duties: cfg.Duties},
 		study: &studyAPI{
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
-			sealer: cfg.Sealer, warmer: cfg.Warmer,
+			sealer: cfg.Sealer, warmer: cfg.Warmer, lister: cfg.Transfer.Lister, guard: cfg.Guard, ring: cfg.Ring, issuers: cfg.issuers,
 		},
 		browse: newBrowseAPI(cfg),
 		fix:    &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
 		removal: &removalAPI{
 			member: m, cat: m.Catalog(), guard: cfg.Guard, policy: cfg.Policy, backlog: cfg.Backlog,
 			curate: cfg.Curate, query: cfg.Query, now: env.Now, log: env.Log,
-			uncopied: cfg.Transfer.Migrations().AllUncopied,
+			uncopied: cfg.Transfer.Migrations().AllUncopied, identities: cfg.Identities,
 		},
 		key:   &keyAPI{member: m, cat: m.Catalog(), keys: cfg.Keys, log: env.Log},
 		token: &tokenAPI{member: m, cat: m.Catalog(), owners: owners, now: env.Now, log: env.Log},
@@ -170,6 +171,10 @@ func New(cfg Config) *Server {
 	h.buttons = &buttonAPI{m, cfg.Guard, cfg.Query, cfg.People, cfg.PublicRoot}
 	h.migrate = &migrationAPI{jobs: cfg.Transfer.Migrations()}
 	h.fix.trail = h.trail
+	h.fix.desk = desk.New(desk.Config{
+		Catalog: m.Catalog(), Guard: cfg.Guard, Query: cfg.Query, Curate: cfg.Curate, Identities: cfg.Identities,
+		Expected: cfg.Workflow.ExpectedPatients, Now: env.Now, Rand: env.Rand,
+	})
 	h.setup = &setupAPI{tokens: h.token, ports: cfg.Addresses}
 	h.restore = &restoreAPI{cfg.Restorer}
 	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
@@ -248,3 +253,6 @@ func (s *Server) Port(web *dicomweb.Server) http.Handler {
 		http.StripPrefix("/admin", mux).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, p)))
 	})
 }
+
+// Desk returns the node's view of the open questions. The node runs its job.
+func (s *Server) Desk() *desk.Desk { return s.handlers.fix.desk }

@@ -9,6 +9,7 @@ import (
 	"osteon/node/disks"
 	"osteon/node/health"
 	"osteon/node/internal/button"
+	"osteon/node/internal/desk"
 )
 
 // handlers holds one group of handlers for each subject of the API.
@@ -218,7 +219,7 @@ func table(h handlers) []Route {
 		{"POST", "/v1/corrections/{number}/undo", access.Curate, "Undo a correction.",
 			answerTo(correctionBytesMax, h.fix.undo).onPort().withinLimits()},
 		{"GET", "/v1/corrections/search", access.Curate, "List corrections by HL7 sender, user, ID table and time.",
-			pagedOrWhole(h.fix.search).withQuery("sender", "user", "table", "since", "until", "patient-id", "text", "order").withinLimits()},
+			pagedOrWhole(h.fix.search).withQuery("sender", "user", "table", "batch", "since", "until", "patient-id", "text", "order").withinLimits()},
 		{"POST", "/v1/dry-run/corrections/undo", access.Curate, "Preview the undo of many corrections, and get its confirmation code.",
 			answerTo(correctionBytesMax, h.fix.previewUndo).withinLimits()},
 		{"POST", "/v1/corrections/undo", access.Curate, "Undo the corrections of a preview, newest first.",
@@ -243,6 +244,12 @@ func table(h handlers) []Route {
 		{"PUT", "/v1/patient/placeholders", access.Curate, "Replace the names and birth dates that unidentified patients get.",
 			answerTo(correctionBytesMax, h.links.setPlaceholders)},
 		{"GET", "/v1/qc", access.Curate, "List the open questions of quality control.", answer(h.links.questions).onPort().withinLimits()},
+		{"POST", "/v1/search/questions", access.Curate, "Find open questions, with one for each Patient ID. Patients in care come first.",
+			answerTo(correctionBytesMax, h.fix.searchQuestions).withinLimits()},
+		{"POST", "/v1/answers", access.Curate, "Give one answer to many questions.", bulk(h.fix, (*desk.Desk).Answer, false).withinLimits()},
+		{"POST", "/v1/dry-run/answers", access.Curate, "Say what one answer to many questions would do.", bulk(h.fix, (*desk.Desk).Answer, true).withinLimits()},
+		{"POST", "/v1/corrections/issuer", access.Curate, "Give a sender's earlier studies the issuer that it has now.", bulk(h.fix, (*desk.Desk).Assign, false)},
+		{"POST", "/v1/dry-run/corrections/issuer", access.Curate, "Count the studies that would get their sender's issuer.", bulk(h.fix, (*desk.Desk).Assign, true)},
 		{"GET", "/v1/qc/{id}", access.Curate, "Show a question with the attributes that differ.",
 			answer(h.links.showQuestion).onPort().withinLimits()},
 		{"POST", "/v1/qc/{id}", access.Curate, "Answer a question.", answerTo(correctionBytesMax, h.links.settle).onPort().withinLimits()},

@@ -99,7 +99,7 @@ func (r *Registry) readOnly(p catalog.Principal, act access.Action) bool {
 // inForce is granted, together with what emergency access adds.
 func (r *Registry) inForce(p catalog.Principal) (grants []role.Grant, byRoles bool) {
 	grants, byRoles = r.granted(p)
-	if p.Door != access.DoorSharer && r.emergencyOf(p, grants) != "" {
+	if p.Door != access.DoorSharer && p.Door != access.DoorBatch && r.emergencyOf(p, grants) != "" {
 		grants = append(slices.Clip(grants), role.Grant{Role: role.Clinician, Because: "emergency access"})
 	}
 	return grants, byRoles

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -50,9 +51,23 @@ func wordNumber(words []string, word string) (int, error) {
 	return i, nil
 }
 
+var foreignPrefix = regexp.MustCompile(`^[A-Za-z0-9._#+-]{1,16}$`)
+
+func (ae AE) checkPrefix() error {
+	switch {
+	case ae.ForeignPrefix == "":
+	case !foreignPrefix.MatchString(ae.ForeignPrefix):
+		return fmt.Errorf("%.20q is no prefix: use up to 16 letters, digits and the signs . _ # + -", ae.ForeignPrefix)
+	case ae.Issuer == "" || ae.KeepForeignIDs:
+		return errors.New("a prefix needs an issuer, and does not go with keeping foreign IDs")
+	}
+	return nil
+}
+
 // extend brings what the later layouts of the record hold into it.
 func (ae AE) extend(r *catalog.AE, f *faults) {
-	r.UserRequired = ae.UserRequired
+	r.UserRequired, r.ForeignPrefix, r.KeepsForeignIDs = ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs
+	f.add("foreign_prefix", ae.checkPrefix())
 	r.CommitmentTitle, r.CharacterSet = ae.CommitmentTitle, ae.CharacterSet
 	if ae.CommitmentTitle != "" {
 		f.add("commitment_title", checkTitle(ae.CommitmentTitle))
@@ -165,7 +180,7 @@ func FormatViewKeys(keys []catalog.Key) (texts []string) {
 
 // extended shows what the later layouts of a record hold.
 func (ae *AE) extended(r catalog.AE) {
-	ae.UserRequired = r.UserRequired
+	ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs = r.UserRequired, r.ForeignPrefix, r.KeepsForeignIDs
 	ae.CommitmentTitle, ae.CharacterSet = r.CommitmentTitle, r.CharacterSet
 	for i, word := range notices {
 		if r.Notices&(1<<i) != 0 {

@@ -57,6 +57,7 @@ func (rep *Reporter) metrics() *prometheus.Registry {
 		counter("osteon_codec_frames_total", "Frames of JPEG 2000 and HTJ2K decoded or encoded.", func() float64 { return float64(stats.Frames.Load()) })
 		counter("osteon_codec_failed_workers_total", "Codec workers that crashed, took too long or gave a malformed answer. Each failed one frame.", func() float64 { return float64(stats.Failed.Load()) })
 	}
+	questionsOf(rep).metrics(gauge)
 	gauge("osteon_archive_waiting_instances", "Instances held here that the catalog has not applied.", func() float64 { return float64(rep.cfg.Backlog.Waiting()) })
 	gauge("osteon_archive_unlisted_series", "Always 0: queries find every series that waits here for the catalog.", func() float64 { return 0 })
 	gauge("osteon_archive_unsealed_bytes", "Bytes in the catalog that wait to be sealed, in the whole ring.", rep.unsealedBytes)

@@ -99,6 +99,8 @@ type Config struct {
 	Migrations func(context.Context) ([]migrate.Status, error)
 	// Sends returns the backlog of each destination. It may be nil.
 	Sends func(context.Context) ([]dispatch.Backlog, error)
+	// Questions counts the open questions of quality control, or returns nil. It may be nil.
+	Questions func() *Questions
 	// Prefetch counts the earlier studies for appointments. It may be nil.
 	Prefetch func() prefetch.Status
 	// Instances and Open read a study for Verify. They check the caller's permissions.

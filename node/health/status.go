@@ -64,6 +64,8 @@ type Status struct {
 	BackedUp time.Time `json:"backed_up,omitzero"`
 	// RestoreProved is when a trial restore last succeeded, on any node.
 	RestoreProved time.Time `json:"restore_proved,omitzero"`
+	// Questions is missing for the first seconds after the node's start.
+	Questions *Questions `json:"questions,omitempty"`
 	// Frozen is since when nothing in the ring is deleted (osteon erase freeze).
 	Frozen *time.Time `json:"frozen,omitempty"`
 	// FailedDisks are where disks of this node were mounted that failed.
@@ -111,7 +113,7 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 		Uptime: rep.env.Now().Sub(rep.member.Started()).Round(time.Second).String(), State: rep.member.Ring().State(),
 		Applied: rep.cat.Applied(), Commit: rep.member.Ring().CommitIndex(), Waiting: rep.cfg.Backlog.Waiting(), Poison: rep.cfg.Poison(), Damaged: rep.cfg.Scrubber.Damaged(),
 		Repair: rep.cfg.Repairer.Status(), Hot: rep.cfg.Warmer.Status(), RootKeyRenewed: rep.cfg.Keys.RootKeyRenewed(),
-		Endpoints: rep.endpoints(),
+		Endpoints: rep.endpoints(), Questions: questionsOf(rep).count(),
 	}
 	if s.RestoreProved = rep.restoreProved(); rep.cfg.BackedUp != nil {
 		s.BackedUp = rep.cfg.BackedUp()

@@ -51,6 +51,7 @@ func TestImportsAndExportsTellTwoPeopleUnderOneIDApart(t *testing.T) {
 		exports := export.New(export.Config{Query: a.Queries(), Retrieve: a.Retrieval(), Now: time.Now})
 
 		store("2.25.5", ".1", "NORD^NINA", "19400202")
+		store("2.25.6", ".1", "NORD^NINA", "19400202") // with fewer studies than Sam, hers would be in question too
 		store("2.25.9", ".1", "SUED^SAM", "19600303")
 		store("2.25.1", ".1", "SUED^SAM", "19600303")
 		nina := catalog.PatientKey{ID: "7", Issuer: "NORTH"}

@@ -11,7 +11,8 @@ import (
 func newVerify(cfg Config, peers *peer.Opener) *verify.Service {
 	a := cfg.Archive
 	return verify.New(verify.Config{
-		Guard: a.Guard(), Catalog: cfg.Catalog, Backlog: a.Backlog(), Ring: a.Ring(), Source: a.Source(), Signer: cfg.Signer,
+		Identities: cfg.Archive.Identities(),
+		Guard:      a.Guard(), Catalog: cfg.Catalog, Backlog: a.Backlog(), Ring: a.Ring(), Source: a.Source(), Signer: cfg.Signer,
 		Open: func(ctx context.Context, p catalog.Principal, title string) (peer.Archive, error) {
 			return peers.For(p).Open(ctx, title)
 		},

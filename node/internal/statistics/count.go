@@ -52,16 +52,18 @@ func countAll(ctx context.Context, cat *catalog.Catalog) error {
 }
 
 func stepOf(cat *catalog.Catalog) catalog.CountStep {
-	sites := func(ctx context.Context) (map[place.NodeID]place.SiteID, error) {
-		sites, err := setting.FormerSites(ctx, cat)
-		if err != nil {
-			return nil, err
-		}
-		nodes, err := cat.Nodes(ctx)
-		for _, n := range nodes {
-			sites[n.ID] = n.Site
-		}
-		return sites, err
+	return catalog.CountStep{Rows: stepRows, Sites: func(ctx context.Context) (map[place.NodeID]place.SiteID, error) { return Sites(ctx, cat) }}
+}
+
+// Sites returns the site of each present and former node.
+func Sites(ctx context.Context, cat *catalog.Catalog) (map[place.NodeID]place.SiteID, error) {
+	sites, err := setting.FormerSites(ctx, cat)
+	if err != nil {
+		return nil, err
 	}
-	return catalog.CountStep{Rows: stepRows, Sites: sites}
+	nodes, err := cat.Nodes(ctx)
+	for _, n := range nodes {
+		sites[n.ID] = n.Site
+	}
+	return sites, err
 }

@@ -1,0 +1,119 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/browse"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/adt"
+	"osteon/node/config"
+	"osteon/raft/catalog"
+)
+
+// This file gives the commands and the patient picker the search of the console's study list.
+
+// listedMax bounds the studies among which a text looks for patients.
+const listedMax = 10 * browse.PageMax
+
+// listed calls visit with the matches of a filter that has a Text, until it returns false.
+func (h *studyAPI) listed(c call, f StudyFilter, size int, visit func(browse.Study) bool) (more bool, _ error) {
+	if f.Limit < 1 || f.Limit > studiesMax || c.query.Has(pageSizeParameter) || c.query.Has(pageTokenParameter) {
+		return false, fmt.Errorf("%w: a search for a text has no pages; give a limit from 1 to %d", config.ErrUsage, studiesMax)
+	}
+	q := browse.Request{
+		Text: f.Text, Name: f.Name, ID: f.Patient, Accession: f.Accession, Date: f.Date, Modality: f.Modality, Description: f.Description,
+		Limit: min(size, browse.PageMax), RoughTotal: true,
+	}
+	for ; q.Offset < listedMax; q.Offset += q.Limit {
+		page, err := h.lister.List(c.ctx, c.by, q)
+		for _, study := range page.Studies {
+			if !visit(study) {
+				return true, nil
+			}
+		}
+		if err != nil || len(page.Studies) < q.Limit {
+			return page.Partial, err
+		}
+	}
+	return true, nil
+}
+
+func (h *studyAPI) studiesByText(c call, f StudyFilter) (list StudyList, err error) {
+	var uids []string
+	list.Studies = []StudyLine{}
+	list.More, err = h.listed(c, f, f.Limit+1, func(s browse.Study) bool {
+		uids = append(uids, s.UID)
+		return len(uids) <= f.Limit
+	})
+	if len(uids) == 0 || err != nil {
+		return list, err
+	}
+	c.ctx = access.Undisclosed(c.ctx)
+	q := catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: uids[:min(len(uids), f.Limit)]}}}
+	matches, _, err := h.search(c, q, PatientFilter{Limit: f.Limit}, func(*catalog.Match) bool { return true })
+	if err == nil {
+		list.Studies, err = h.linesOf(c, matches)
+	}
+	return list, err
+}
+
+// patientsByText also finds those whom only ADT has named, for a caller without limits.
+func (h *studyAPI) patientsByText(c call, f PatientFilter) (list PatientList, err error) {
+	list.Patients = []curate.PatientSummary{}
+	seen := map[catalog.PatientKey]bool{}
+	add := func(p curate.PatientSummary) (hasRoom bool) {
+		key := catalog.PatientKey{ID: p.ID, Issuer: p.Issuer}
+		if seen[key] || key.ID == "" {
+			return true
+		}
+		if hasRoom = len(list.Patients) < f.Limit; hasRoom {
+			list.Patients, seen[key] = append(list.Patients, p), true
+		}
+		return hasRoom
+	}
+	list.More, err = h.listed(c, StudyFilter{PatientFilter: f}, 10*f.Limit, func(s browse.Study) bool {
+		return add(curate.PatientSummary{ID: s.PatientID, Issuer: s.Issuer, Name: s.PatientName, BirthDate: s.BirthDate, Sex: s.Sex})
+	})
+	if err == nil && !list.More && f.Name+f.Patient == "" && h.guard.PermitsAll(c.by, access.Query) {
+		var admitted []adt.Record
+		admitted, err = adt.Find(c.ctx, h.ring, f.Text, h.issuers())
+		for _, r := range admitted {
+			v := r.Values
+			if !add(curate.PatientSummary{ID: r.Key.ID, Issuer: r.Key.Issuer, Name: v[dicom.PatientName], BirthDate: v[dicom.PatientBirthDate], Sex: v[dicom.PatientSex]}) {
+				list.More = true
+				break
+			}
+			c.visit.subjects = append(c.visit.subjects, access.Subject{Patient: r.Key})
+		}
+	}
+	for i := 0; i < len(list.Patients) && err == nil; i++ {
+		p := &list.Patients[i]
+		key := catalog.PatientKey{ID: p.ID, Issuer: p.Issuer}
+		q := catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{p.ID}}}, Patients: []catalog.PatientKey{key}}
+		for m, failed := range h.query.Search(access.Undisclosed(c.ctx), c.by, &q) {
+			if err = failed; err == nil && m.PatientKey == key { // the study may describe a stranger under this ID
+				*p = curate.SummarizePatient(m)
+			}
+		}
+	}
+	slices.SortStableFunc(list.Patients, func(a, b curate.PatientSummary) int {
+		return cmp.Compare(dicom.FoldName(a.Name), dicom.FoldName(b.Name))
+	})
+	return list, err
+}
+
+// issuers returns none, the ring's own, and those of the HL7 senders.
+func (cfg Config) issuers() []string {
+	list := []string{"", cfg.Issuer}
+	if cfg.HL7.Senders != nil {
+		for _, s := range cfg.HL7.Senders.All() {
+			list = append(list, s.Issuer)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
