@@ -293,6 +293,9 @@ type aeMoreFlags struct {
 	CharacterSet    string   `help:"Specific Character Set (0008,0005) to assume when the device sends none, such as 'ISO_IR 100'." placeholder:"TERM"`
 	View            []string `help:"Let the device find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. ALIAS:KEYWORD=VALUE applies when the device calls that alias." placeholder:"KEYWORD=VALUE" sep:"none"`
 
+	ForeignPrefix  string `help:"With --issuer: send another hospital's patient who has no ID here as PREFIX, issuer, a dash and ID. Use it for a device that ignores issuers." placeholder:"PREFIX" kind:"id"`
+	KeepForeignIDs bool   `name:"keep-foreign-ids" help:"With --issuer: send other hospitals' studies as they are stored, without the patient's ID or issuer for this device."`
+
 	UserRequired bool `help:"Require an authenticated user on each connection (DICOM user identity negotiation)."`
 
 	TLSRequired     bool     `name:"tls-required" help:"Refuse connections from the device that do not use TLS."`
@@ -304,7 +307,7 @@ type aeMoreFlags struct {
 
 func (f aeMoreFlags) apply(ae *config.AE) error {
 	ae.CommitmentTitle, ae.Notices, ae.Ack, ae.Degraded, ae.CharacterSet = f.CommitmentTitle, f.Notify, f.Ack, f.Degraded, f.CharacterSet
-	ae.UserRequired = f.UserRequired
+	ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs = f.UserRequired, f.ForeignPrefix, f.KeepForeignIDs
 	for _, key := range f.View {
 		ae.Views = addKey(ae.Views, key)
 	}
@@ -378,7 +381,10 @@ func readCertificate(path string) ([]byte, error) {
 func printMore(w tableWriter, ae config.AE) {
 	lines := [][2]string{
 		{"commitment title", ae.CommitmentTitle}, {"is sent", strings.Join(ae.Notices, ", ")}, {"acknowledged when", ae.Ack},
-		{"without other sites", ae.Degraded}, {"character set", ae.CharacterSet},
+		{"without other sites", ae.Degraded}, {"character set", ae.CharacterSet}, {"foreign IDs begin with", ae.ForeignPrefix},
+	}
+	if ae.KeepForeignIDs {
+		lines = append(lines, [2]string{"foreign IDs", "stay as they are stored"})
 	}
 	if t := ae.TLS; t != nil {
 		var how []string

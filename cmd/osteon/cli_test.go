@@ -85,7 +85,8 @@ func mask(value any) {
 		if repair, ok := v["repair"].(map[string]any); ok && repair["shards"] != nil { // of a node's status, not of its configuration: it changes with the first survey
 			v["repair"] = "<repair>"
 		}
-		delete(v, "backed_up") // these two appear some time after the start
+		delete(v, "backed_up") // these three appear some time after the start
+		delete(v, "questions")
 		delete(v, "restore_proved")
 		if v["uptime"] != nil { // a status: its problems depend on the machine's free space
 			delete(v, "problems")

@@ -103,7 +103,15 @@ func (g *Globals) printRequest(s admin.Safeguards, id string) error {
 	if err != nil {
 		return err
 	}
-	return g.print(r, func(w io.Writer) { fmt.Fprintf(w, "request %s: %s\n", r.ID[:8], nextOf(r, s)) })
+	return g.print(r, func(w io.Writer) { fmt.Fprintf(w, "request %s: %s%s\n", r.ID[:8], nextOf(r, s), duplicatesOf(r)) })
+}
+
+// duplicatesOf warns of the patients whom an erasure keeps, although they are likely the same person.
+func duplicatesOf(r admin.RequestRecord) string {
+	if len(r.Duplicates) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; it keeps the likely duplicate %s (see osteon qc list --kind duplicate)", strings.Join(r.Duplicates, ", "))
 }
 
 // nextOf says what a request waits for, or what became of it.
@@ -212,7 +220,7 @@ func (eraseListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 		t := newTable(w, "REQUEST", "ASKED FOR", "WHAT", "WHY", "STATE")
 		defer t.flush()
 		for _, r := range s.Requests {
-			t.row(r.ID[:8], r.At.Local().Format(time.DateTime), whatOf(r), r.Why, nextOf(r, s))
+			t.row(r.ID[:8], r.At.Local().Format(time.DateTime), whatOf(r), r.Why, nextOf(r, s)+duplicatesOf(r))
 		}
 	})
 }

@@ -187,6 +187,14 @@ var examples = map[string][]example{
 	},
 	"qc list": {
 		{"List the open conflicts.", "osteon qc list"},
+		{"List the IDs under which an old archive has several people.", "osteon qc list --kind identity --source OLDPACS"},
+	},
+	"qc answer": {
+		{"Preview the linking of all sure duplicates.", `osteon qc answer link --sure --reason "hospitals merged" --dry-run`},
+		{"Link the pairs of that preview.", `osteon qc answer link --sure --reason "hospitals merged" --confirm 18f9c2a41d07be30-9f2c41d07be3`},
+	},
+	"qc issuer": {
+		{"Count the studies of OLDPACS that came without its issuer.", `osteon qc issuer OLDPACS --reason "its own IDs" --dry-run`},
 	},
 	"qc show": {
 		{"See what differs; take the ID from osteon qc list.", "osteon qc show digest-3fa85f6457174562"},

@@ -45,6 +45,7 @@ var rooms = map[string]int{
 	"node":                         31,
 	"node/admin":                   30,
 	"node/health":                  29,
+	"node/internal/desk":           28,
 	"node/internal/follow":         27,
 	"node/internal/statistics":     27,
 	"node/history":                 27,
@@ -80,6 +81,7 @@ var rooms = map[string]int{
 	"dicomsvc":                     21,
 	"dicomsvc/workflow":            20,
 	"dicomsvc/exchange":            19,
+	"dicomsvc/internal/handover":   18,
 	"dicomsvc/commitment":          18,
 	"dicomsvc/curate":              17,
 	"dicomsvc/offsite":             16,
@@ -255,6 +257,7 @@ var gates = map[string][]string{
 	"github.com/HdrHistogram/hdrhistogram-go": {"bench"},
 	"github.com/hashicorp/go-hclog":           {"raft/ring"},
 	"golang.org/x/text/encoding":              {"dicomsvc/dicom", "dicomsvc/hl7", "raft/internal/linkage"},
+	"github.com/ikawaha/kagome-dict":          {"raft/internal/linkage"},
 	"github.com/mozillazg/go-unidecode":       {"raft/internal/linkage"},
 	"github.com/cockroachdb/pebble/v2/vfs":    nil, // the file system seam: anywhere
 	"github.com/cockroachdb/pebble/v2/bloom":  {"raft/catalog", "raft/ring", "raft/local"},

@@ -58,7 +58,11 @@ func printDoubts(w io.Writer, list []admin.Question) {
 	t := newTable(w, "QUESTION", "ABOUT PATIENTS")
 	defer t.flush()
 	for _, q := range list {
-		t.row(q.ID, oneLine(q.Doubt.Why))
+		why := oneLine(q.Doubt.Why)
+		if q.Doubt.Sure {
+			why += " This pair is sure."
+		}
+		t.row(q.ID, why)
 	}
 }
 

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"osteon/dicomsvc/curate"
 	"osteon/node/admin"
@@ -17,39 +15,11 @@ type qcCmd struct {
 	List    qcListCmd    `cmd:"" help:"List the open questions: instances that conflict with stored ones, and doubts about who a patient is."`
 	Show    qcShowCmd    `cmd:"" help:"Show how the two versions or patients in a question differ, and the possible answers."`
 	Resolve qcResolveCmd `cmd:"" help:"Answer a question. osteon qc show lists the answers that fit it."`
+	Answer  qcAnswerCmd  `cmd:"" help:"Give one answer to all questions that some filters select, after a dry run."`
+	Issuer  qcIssuerCmd  `cmd:"" help:"Give the earlier studies of a sender the issuer that it is registered with now."`
 	Discard qcDiscardCmd `cmd:"" help:"Permanently delete the conflicting version. The served version stays."`
 	History qcHistoryCmd `cmd:"" help:"List all answers and corrections, including those that were undone."`
-	Undo    qcUndoCmd    `cmd:"" help:"Undo one answer or correction, or many by sender, user, ID table or time. An answered question opens again."`
-}
-
-type qcListCmd struct{}
-
-func (qcListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	list, err := client.Questions(ctx)
-	if err != nil {
-		return err
-	}
-	return g.print(list, func(w io.Writer) {
-		if len(list) == 0 {
-			fmt.Fprintln(w, "No questions are open.")
-			return
-		}
-		images := slices.DeleteFunc(slices.Clone(list), func(q admin.Question) bool { return q.Doubt != nil })
-		if len(images) > 0 {
-			printImageQuestions(w, images)
-		}
-		if len(images) < len(list) {
-			printDoubts(w, slices.DeleteFunc(list, func(q admin.Question) bool { return q.Doubt == nil }))
-		}
-	})
-}
-
-func printImageQuestions(w io.Writer, list []admin.Question) {
-	t := newTable(w, "QUESTION", "SINCE", "STUDY", "INSTANCE")
-	defer t.flush()
-	for _, q := range list {
-		t.row(q.ID, q.At.Local().Format(time.DateTime), q.Study, cmp.Or(q.SOPInstanceUID, "(whole study)"))
-	}
+	Undo    qcUndoCmd    `cmd:"" help:"Undo one answer or correction, or many by batch, sender, user, ID table or time. An answered question opens again."`
 }
 
 type qcShowCmd struct {
@@ -116,12 +86,22 @@ func printStudyQuestion(w io.Writer, q admin.Question) {
 		fmt.Fprintln(w, "evidence ", q.Why)
 	}
 	printDifferences(w, q, "THIS STUDY", column)
+	keep, alike := "the study belongs to the patient who has its ID, and takes their name", ""
+	if q.Kind == "identity" && len(q.Descriptions) > 0 {
+		printDescriptions(w, q.Descriptions)
+		if n := len(q.Descriptions[0].Studies); n > 1 {
+			keep, alike = fmt.Sprintf("all %d studies with this description belong to the patient who has the ID, and take their name", n), " --alike"
+		}
+		if len(q.Descriptions) > 1 && !slices.ContainsFunc(q.Descriptions, func(d admin.Description) bool { return !d.InQuestion }) {
+			keep += "; if Osteon knows no such patient, this description becomes the patient's"
+		}
+	}
 	printConsequences(w, q.Consequences)
-	printAnswer(w, q, "keep", "the study belongs to the patient who has its ID, and takes their name")
+	printAnswer(w, q, "keep", keep)
 	if q.Kind == "order" {
 		printAnswer(w, q, "serve", "it belongs to the order's patient")
 	}
-	fmt.Fprintf(w, "next      osteon study move %s --patient ID --reason TEXT (it belongs to somebody else)\n", q.Study)
+	fmt.Fprintf(w, "next      osteon study move %s --patient ID%s --reason TEXT (it belongs to somebody else)\n", q.Study, alike)
 }
 
 // printMoveQuestion prints a study whose move a person has to confirm.

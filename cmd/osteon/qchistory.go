@@ -19,12 +19,13 @@ type correctionFilter struct {
 	Sender string `kind:"id" help:"Only corrections caused by this HL7 sender's messages." placeholder:"NAME"`
 	User   string `kind:"id" help:"Only corrections made by this user or token, as the history names it." placeholder:"NAME"`
 	Table  string `kind:"id" help:"Only merges from the ID tables of the migration from this archive." placeholder:"AE"`
+	Batch  string `kind:"id" help:"Only the decisions of this bulk answer." placeholder:"NAME"`
 	Since  string `kind:"id" help:"Only corrections since a period ago (1h, 7d), a day (2026-03-31) or a time (RFC 3339)." placeholder:"WHEN"`
 	Until  string `kind:"id" help:"Only corrections before this time, written as for --since." placeholder:"WHEN"`
 }
 
 func (c correctionFilter) selection() (f curate.Selection, err error) {
-	f = curate.Selection{Sender: c.Sender, User: c.User, Table: c.Table}
+	f = curate.Selection{Sender: c.Sender, User: c.User, Table: c.Table, Batch: c.Batch}
 	if c.Since != "" {
 		if f.Since, err = inquiry.ParseTime(c.Since, time.Now()); err != nil {
 			return f, fmt.Errorf("%w: --since: %w", term.ErrUsage, err)
@@ -81,7 +82,7 @@ func (c qcUndoCmd) Run(ctx context.Context, g *Globals, client *admin.Client) er
 	case c.Number != nil:
 		return g.undo(ctx, client, *c.Number, c.Why)
 	case !isFiltered:
-		return fmt.Errorf("%w: give the number of a correction, or select many with --sender, --user, --table, --since or --until", term.ErrUsage)
+		return fmt.Errorf("%w: give the number of a correction, or select many with --batch, --sender, --user, --table, --since or --until", term.ErrUsage)
 	case c.DryRun || c.Confirm == "":
 		return c.preview(ctx, g, client, f)
 	}

@@ -63,6 +63,9 @@ func printStatus(w io.Writer, s health.Status) {
 			fmt.Fprintf(w, "          %s is not compressed; see osteon job compress --help\n", term.Bytes(u.UncompressedBytes))
 		}
 	}
+	if q := s.Questions; q != nil && q.Open > 0 {
+		fmt.Fprintf(w, "questions %d open, the oldest since %s; see osteon qc list\n", q.Open, q.Oldest.Local().Format(time.DateTime))
+	}
 	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 || r.Degraded && !r.Outdated {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
 	}

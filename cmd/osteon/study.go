@@ -37,11 +37,12 @@ type studyCmd struct {
 type patientFilterFlags struct {
 	Patient string `help:"Only this Patient ID, or ID^^^ISSUER. * matches any text." placeholder:"ID" kind:"id"`
 	Name    string `help:"Only this patient name, in any case and order: \"jane doe\", \"Doe, J\" or DOE^JANE. Words match the start of a name; if none does, they match any part of it." placeholder:"NAME"`
+	Search  string `help:"Words as in the console's search box: names, parts of IDs, accession numbers and dates of birth, in any order." placeholder:"TEXT"`
 	Limit   int    `help:"Show at most this many, up to 10000." default:"100"`
 }
 
 func (f patientFilterFlags) filter() admin.PatientFilter {
-	return admin.PatientFilter{Patient: f.Patient, Name: f.Name, Limit: f.Limit}
+	return admin.PatientFilter{Patient: f.Patient, Name: f.Name, Text: f.Search, Limit: f.Limit}
 }
 
 // noteCut says that the limit cut a list. With --json the note goes to standard error.

@@ -15,13 +15,14 @@ type studyMoveCmd struct {
 	Into    string            `help:"Move into the study with this UID, including instances that arrive later. The word new creates a study with a new UID." placeholder:"UID" kind:"uid"`
 	Series  string            `help:"With --into: move only this series." placeholder:"UID"`
 	New     bool              `help:"The receiving patient or study is not in the archive yet."`
-	Set     map[string]string `help:"With --new: an attribute of the new patient, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	Alike   bool              `help:"With --patient: also move the other studies under this ID that have the same name, birth date and sex."`
+	Set     map[string]string `help:"With --new: an attribute of the new patient, such as PatientName=DOE^JANE. Repeat for more. Without another name, the study keeps its own description." placeholder:"KEYWORD=VALUE" mapsep:"none"`
 	correctionFlags
 }
 
 func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 	req := admin.CorrectionRequest{
-		Kind: "study move", Study: c.UID, To: c.Patient, Series: c.Series, ToStudy: c.Into, New: c.New, Values: c.Set,
+		Kind: "study move", Study: c.UID, To: c.Patient, Series: c.Series, ToStudy: c.Into, New: c.New, Values: c.Set, Alike: c.Alike,
 	}
 	switch {
 	case c.Into == "" && (c.Patient == "" || c.Series != ""):
