@@ -81,7 +81,8 @@ test("a curator merges two patients after a preview, and undoes the merge", asyn
   await page.getByRole("radio", { name: "Doe, Dr Jane" }).check();
   await shot(page, "merge-choose");
   await click(page, "Preview");
-  await page.getByText("The two patients differ in birth date").waitFor();
+  await page.getByText("will get the ID and the details").waitFor();
+  assert.equal(await page.getByText("These may be two people").count(), 0); // an alias contradicts nobody
   assert.deepEqual(await owner(), ["TEMP1"]);
   await shot(page, "merge-preview");
   await checkAccessible(page);

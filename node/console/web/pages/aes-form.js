@@ -263,22 +263,25 @@ function webEditor({ dicomweb: web }) {
  * @returns {Editor<Partial<AE>>}
  */
 function compatibilityEditor(ae) {
-  const [issuer, charset, reportAddress, reportTitle] = [ae.issuer, ae.character_set, ae.commitment,
-    ae.commitment_title]
-    .map((value) => input({ value }));
+  const [issuer, prefix, charset, reportAddress, reportTitle] = [ae.issuer, ae.foreign_prefix, ae.character_set,
+    ae.commitment, ae.commitment_title].map((value) => input({ value }));
+  const keeps = checkbox(ae.keep_foreign_ids);
   const aliases = linesInput(ae.aliases);
   const ack = select(Object.entries(ackPolicies), ae.ack);
   const degraded = select(Object.entries(degradedPolicies), ae.degraded);
   return {
     content: section("Advanced settings", columns(
-      field("Issuer of patient IDs", issuer, "Assumed for images that name no issuer."),
+      field("Issuer of patient IDs", issuer, "Assumed for images that name no issuer. The device gets other hospitals' studies under the patient's ID of this issuer."),
+      field("Prefix for foreign IDs", prefix, "Marks the ID of a patient who has none of this issuer."),
       field("Character set", charset, "Assumed for images that name none, such as ISO_IR 100."),
       field("Address for commitment reports", reportAddress, "Only if it differs from the device's address."),
       field("AE title for commitment reports", reportTitle, "Only if it differs from the device's title."),
       field("An image is confirmed", ack),
       field("While no other site answers", degraded),
-      field("Other titles it may call", aliases, "Such as the title of your former archive, one on each line."))),
+      field("Other titles it may call", aliases, "Such as the title of your former archive, one on each line.")),
+    choice("Send other hospitals' studies unchanged", keeps, "Only for a device that files by ID and issuer.")),
     read: () => ({
+      foreign_prefix: prefix.value.trim(), keep_foreign_ids: keeps.checked,
       issuer: issuer.value.trim(), character_set: charset.value.trim(), aliases: valuesOf(aliases),
       commitment: reportAddress.value.trim(), commitment_title: reportTitle.value.trim(),
       ack: ack.value, degraded: degraded.value,

@@ -101,6 +101,8 @@ export function settingsOf(ae) {
     ["Must identify its user", ae.user_required ? "Yes" : ""],
     ["Other titles it may call", ae.aliases?.join(", ") ?? ""],
     ["Issuer of patient IDs", ae.issuer ?? ""],
+    ["Prefix for foreign IDs", ae.foreign_prefix ?? ""],
+    ["Gets other hospitals' studies unchanged", ae.keep_foreign_ids ? "Yes" : ""],
     ["Character set", ae.character_set ?? ""],
     ["Address for commitment reports", ae.commitment ?? ""],
     ["AE title for commitment reports", ae.commitment_title ?? ""],

@@ -3,8 +3,8 @@
 import { RequestError } from "../../lib/api.js";
 import { formDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
-import { field, input } from "../../lib/form.js";
-import { count, dicomDate, list } from "../../lib/format.js";
+import { choice, field, input } from "../../lib/form.js";
+import { count, dicomDate } from "../../lib/format.js";
 import { patientHref, studyHref } from "../../lib/route.js";
 import { banner, table } from "../../lib/ui.js";
 import { confirmCorrection } from "./change.js";
@@ -60,9 +60,11 @@ export function mergePatient({ patientID, issuer, name }) {
 /**
  * @param {StudyTarget} target
  * @param {() => unknown} reload
+ * @param {number} [others] how many other studies under its ID have the same description
  * @returns {Promise<boolean>}
  */
-export function moveStudy(target, reload) {
+export function moveStudy(target, reload, others = 0) {
+  const alike = input({ type: "checkbox", checked: others > 0 });
   const scope = scopeSelect(target, "The whole study");
   const forStudy = studyDestination(target);
   const forSeries = seriesDestination(target);
@@ -74,12 +76,14 @@ export function moveStudy(target, reload) {
   showDestination();
   return formDialog({
     title: "Move the study or a series", verb: "Preview",
-    content: [field("What to move", scope), forStudy.element, forSeries.element],
+    content: [field("What to move", scope), forStudy.element, forSeries.element,
+      others > 0 && choice(`Also move ${count(others, "other study", "other studies")} with this description`, alike)],
     submit: () => (scope.value ? confirmSeriesMove(target, scope.value, forSeries.read(), reload) : confirmCorrection({
       title: "Move this study?", verb: "Move", done: "The study is moved.", after: reload,
-      request: { kind: "study move", study: target.study, ...forStudy.read() },
+      request: { kind: "study move", study: target.study, alike: alike.checked, ...forStudy.read() },
       preview: async (touched) => [
-        h("p", null, h("strong", null, studyLabel(await summaryOf(target.study))), " will belong to another patient."),
+        h("p", null, h("strong", null, studyLabel(await summaryOf(target.study))), " will belong to another patient.",
+          touched.studies > 1 && ` So will ${count(touched.studies - 1, "other study", "other studies")}.`),
         comparison(touched, "From", "To"),
       ],
     })),
@@ -222,9 +226,7 @@ function comparison({ patient, to }, fromTitle, toTitle) {
  * @param {Schemas["curate.CorrectionEffect"]} touched
  * @returns {Content} a warning if the two patients seem to be different people
  */
-function differenceWarning({ patient, to }) {
-  const differing = [["birth date", patient.birth_date, to?.birth_date], ["sex", patient.sex, to?.sex]]
-    .filter(([, a, b]) => a && b && a !== b).map(([name]) => String(name));
-  return differing.length > 0 && banner("warn", `The two patients differ in ${list(differing)}`,
+function differenceWarning({ unlike }) {
+  return unlike && banner("warn", "These may be two people", h("p", null, unlike),
     h("p", null, "Make sure that they are the same person."));
 }

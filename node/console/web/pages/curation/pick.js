@@ -6,7 +6,7 @@ import { choice, field, group, input, select } from "../../lib/form.js";
 import { count, dicomDate } from "../../lib/format.js";
 import { load } from "../../lib/load.js";
 import { note } from "../../lib/ui.js";
-import { idRefusal, nameOf, patientKey, patientLabel, sexOf, studyLabel } from "./shared.js";
+import { idRefusal, isoDate, nameOf, patientKey, patientLabel, sexOf, studyLabel } from "./shared.js";
 
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {Fetching} from "../../lib/load.js" */
@@ -22,10 +22,11 @@ const typingPauseMillis = 200;
  * @param {string} label
  * @param {string} placeholder
  * @param {(text: string, options: Fetching) => Promise<Found[]>} search
+ * @param {string} [value] what is searched for at first
  * @returns {Picker} chosen throws an error for the form if nothing is chosen
  */
-function picker(label, placeholder, search) {
-  const box = input({ type: "search", placeholder, maxlength: 64 });
+function picker(label, placeholder, search, value) {
+  const box = input({ type: "search", placeholder, maxlength: 64, value });
   const name = newID();
   const results = load(new AbortController().signal, (options) => search(box.value.trim(), options), (all) => {
     const found = [...new Map(all.map((item) => [item.value, item])).values()];
@@ -59,14 +60,15 @@ function picker(label, placeholder, search) {
 /**
  * @param {string} label
  * @param {PatientTarget} except the patient who is not offered
+ * @param {{patient_name?: string, birth_date?: string}} [likely] whom the picker proposes
  * @returns {Picker} its value is a patient as the API writes it
  */
-export function patientPicker(label, except) {
-  return picker(label, "Name or patient ID", async (text, options) => {
-    const filters = text ? [{ patient: text }, { patient: `${text}*` }, { name: text }] : [];
-    const answers = await Promise.all(filters.map((filter) =>
-      post("/api/v1/search/patients", { ...filter, limit: matchesMax + 2 }, options)));
-    const others = answers.flatMap((answer) => answer.patients ?? [])
+export function patientPicker(label, except, likely) {
+  const family = likely?.patient_name?.split("=").find(Boolean)?.split("^")[0].slice(0, 50);
+  const proposal = [family, isoDate(likely?.birth_date ?? "")].filter(Boolean).join(" ");
+  return picker(label, "Name, patient ID or birth date", async (text, options) => {
+    const found = text ? await post("/api/v1/search/patients", { text, limit: matchesMax + 2 }, options) : null;
+    const others = (found?.patients ?? [])
       .filter(({ id, issuer }) => id && (id !== except.patientID || (issuer ?? "") !== (except.issuer ?? "")));
     return others.map((patient) => {
       const refusal = idRefusal(patient.id);
@@ -77,7 +79,7 @@ export function patientPicker(label, except) {
       const detail = [patientLabel(value), born, sexOf(patient.sex), count(patient.studies, "study")];
       return { value, label: nameOf(patient.name), detail: detail.filter(Boolean).join(" · ") };
     });
-  });
+  }, proposal);
 }
 
 /**
@@ -89,7 +91,7 @@ export function studyPicker(label, near) {
   return picker(label, "Name, patient ID or accession number", async (text, options) => {
     const own = near?.patientID && !idRefusal(near.patientID)
       ? [{ patient: `${near.patientID}^^^${near.issuer ?? ""}` }] : [];
-    const filters = text ? [{ accession: text }, { patient: text }, { name: text }] : own;
+    const filters = text ? [{ text }] : own;
     const answers = await Promise.all(filters.map((filter) =>
       post("/api/v1/search/studies", { ...filter, limit: matchesMax + 2 }, options)));
     const lines = answers.flatMap((answer) => answer.studies ?? []);

@@ -3,9 +3,9 @@
 import { get, post, remove } from "../../lib/api.js";
 import { confirmChange } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
-import { count, moment } from "../../lib/format.js";
+import { count, dicomDate, moment } from "../../lib/format.js";
 import { load } from "../../lib/load.js";
-import { href } from "../../lib/route.js";
+import { href, studyHref } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
 import { banner, button, card, disclosure, facts, note, pageHeader, table, toast } from "../../lib/ui.js";
 import { offerUndo } from "./change.js";
@@ -13,8 +13,8 @@ import { consequencesView } from "./consequences.js";
 import { doubtBody, doubtTitle } from "./links.js";
 import { moveStudy } from "./move.js";
 import {
-  attributeName, attributeValue, nameOf, patientKey, patientLabel, patientLink, plainly, studyFacts, studyLabel,
-  studyLink, summaries,
+  attributeName, attributeValue, nameOf, patientKey, patientLabel, patientLink, plainly, sexOf, studyFacts,
+  studyLabel, studyLink, summaries,
 } from "./shared.js";
 
 /** @import {Schemas} from "../../lib/api.js" */
@@ -42,7 +42,7 @@ const versionAnswers = [
 
 /** @type {Kind["answers"][number]} */
 const keepStudy = ["keep", "The patient ID is right",
-  "The study belongs to the patient who has its ID, and takes their name and details."];
+  "The studies with this description belong to the patient who has the ID, and take their name and details."];
 const meanwhile = "Staff see it with a warning. Patients and links do not get it. Whose is it?";
 
 /** @type {Record<string, Kind>} */
@@ -115,6 +115,19 @@ export function questionTitle({ kind, doubt }) {
   return doubt ? doubtTitle(kind) : (kinds[kind] ?? kinds.digest).title;
 }
 
+/** @returns {[kind: string, title: string][]} the kinds of questions about studies and images */
+export function questionKinds() {
+  return Object.entries(kinds).map(([name, { title }]) => [name, title]);
+}
+
+/**
+ * @param {string} kind
+ * @returns {Kind["answers"]} those that can be undone, and so can be given to many questions at once
+ */
+export function bulkAnswers(kind) {
+  return kinds[kind]?.answers.filter(([answer]) => actionOf[answer] === "curate") ?? [];
+}
+
 /**
  * @param {string} id
  * @param {AbortSignal} signal
@@ -139,28 +152,54 @@ export function questionPage(id, signal) {
     return [
       card({}, context(question, studies)),
       card({ title: kind.columns[0] ? "What differs" : "What arrived" }, differences(question, kind)),
+      question.kind === "identity" && card({ title: "Studies under this ID" }, descriptionTable(question)),
       h("h2", null, "Your answer"),
       h("div", { class: "grid answers" }, kind.answers.filter(([answer]) => may(actionOf[answer]))
         .map(([answer, label, effect]) => card({}, h("p", null, effect),
           button(label, () => decide(question, answer, label,
             [h("p", null, effect), subject(question, answer, studies), differences(question, kind)]),
             { kind: answer === "discard" ? "danger" : "" }))),
-      !question.sopInstanceUID && moveAnswer(studies.get(question.study))),
+      !question.sopInstanceUID && moveAnswer(studies.get(question.study), question)),
     ];
   });
   return [header, body];
 }
 
 /**
- * @param {Summary | undefined} summary
- * @returns {Content} the answer that gives a whole study to a patient of the curator's choice
+ * @param {Question} question
+ * @returns {Content} each description of the patient, with its studies
  */
-function moveAnswer(summary) {
+function descriptionTable({ descriptions, study }) {
+  return table("Descriptions", descriptions ?? [], [
+    { title: "Name", class: "wraps", cell: (d) => nameOf(d.name) },
+    { title: "Born", class: "nowrap", cell: (d) => dicomDate(d.birth_date) },
+    { title: "Sex", cell: (d) => sexOf(d.sex) },
+    {
+      title: "Studies",
+      cell: ({ studies, exams }) => disclosure(count(studies?.length ?? 0, "study"), studies?.map((uid, i) =>
+        h("div", null, h("a", { href: studyHref(uid) }, dicomDate(exams?.[i]) || "No date")))),
+    },
+    {
+      title: "State", class: "wraps",
+      cell: (d) => (d.studies?.includes(study) ? h("strong", null, "Your answer settles these")
+        : !d.in_question ? "Counts as the patient"
+          : [h("a", { href: href("/qc", { id: d.question }) }, "In question"), note(d.why)]),
+    },
+  ]);
+}
+
+/**
+ * @param {Summary | undefined} summary
+ * @param {Question} question
+ * @returns {Content} the answer that gives whole studies to a patient of the curator's choice
+ */
+function moveAnswer(summary, { kind, descriptions }) {
   if (!summary) return null;
   const [patientID, issuer = ""] = summary.patient.split("^^^");
   const target = { study: summary.study, patientID, issuer, series: [] };
+  const alike = kind === "identity" ? (descriptions?.[0]?.studies?.length ?? 1) - 1 : 0;
   return card({}, h("p", null, "The study belongs to somebody else. Choose that patient, or enter a new one."),
-    button("Move the study…", () => moveStudy(target, () => (location.hash = href("/qc")))));
+    button("Move the study…", () => moveStudy(target, () => (location.hash = href("/qc")), alike)));
 }
 
 /**

@@ -27,7 +27,7 @@ export function targetChooser({ images, documents, upload }) {
     return { element: note("Your role cannot search, so the files are stored under the patients that they name."), read: () => null };
   }
   const order = input({ required: true, maxlength: 64, pattern: ".*\\S.*" });
-  const patient = patientPicker("Patient", { patientID: "" });
+  const patient = patientPicker("Patient", { patientID: "" }, images[0]);
   const study = studyPicker("Study");
   const imagesStay = images.length > 0 ? " DICOM files keep their own studies, under the same patient." : "";
   /** @type {{label: string, hint: string, content?: HTMLElement, read: () => Target | null}[]} */
@@ -38,7 +38,7 @@ export function targetChooser({ images, documents, upload }) {
   }, {
     label: "An order",
     hint: documents.length > 0 ? `Documents go into the study of a worklist entry.${imagesStay}`
-      : "The patient of a worklist entry. Use this for a patient who has no study here yet.",
+      : "The patient of a worklist entry.",
     content: field("Accession number", order), read: () => ({ order: order.value.trim() }),
   }];
   if (documents.length > 0) {
