@@ -36,7 +36,8 @@ var acts = []act{
 	{"hold in a batch", 1, (*world).holdInBatch}, {"download in a batch", 3, (*world).downloadInBatch}, {"share in a batch", 4, (*world).shareInBatch},
 	{"undo in bulk", 1, (*world).wrongBatch}, {"link wrongly", 1, (*world).wrongLink}, {"withdraw", 1, (*world).withdraw},
 	{"replay", 1, (*world).replay}, {"label", 4, (*world).label},
-	{"bring a disc", 2, (*world).bringDisc},
+	{"bring a disc", 2, (*world).bringDisc}, {"link", 6, (*world).link}, {"unlink", 1, (*world).unlink}, {"change an ID", 1, (*world).changeID},
+	{"give an issuer", 1, (*world).giveIssuer}, {"use a temporary ID again", 3, (*world).reuseID}, {"annotate", 2, (*world).mark},
 	{"kill or start a node", 1, (*world).killOrStart}, {"cut off a site", 1, (*world).cutOff},
 }
 
@@ -44,15 +45,12 @@ func (w *world) somebody(test func(*person) bool) *person {
 	return one(w, where(w.people, func(p *person) bool { return !p.erased && test(p) }))
 }
 
-func (w *world) clear(p *person) bool { return w.confused(p) == nil }
-
 func pid(ids any, p *person) string {
 	return fmt.Sprintf("PID|1||%s||%s||%s|%s", ids, p.name(), p.born, p.sex)
 }
 
-// national returns a person's national number. Every third person has the placeholder.
 func national(p *person) string {
-	if p.n%3 == 0 {
+	if !p.hasNumber() {
 		return "~999999999^^^NATION"
 	}
 	return fmt.Sprint("~5550", p.n, "^^^NATION")
@@ -60,21 +58,26 @@ func national(p *person) string {
 
 func (w *world) admit() *study {
 	p := w.newPerson()
+	p.home.name = p.name()
 	w.tell("%s is admitted as %s.", p, p.home)
 	w.message(p.home.issuer, "ADT^A04", pid(p.home.String()+national(p), p))
 	return nil
 }
 
 func (w *world) secondChart() *study {
-	p := w.somebody(w.clear)
+	p := w.somebody(every)
+	has := func(test func(*chart) bool) bool { return slices.ContainsFunc(p.charts, test) }
+	isKnown, isMobile := has((*chart).isVisitor), has(func(c *chart) bool { return c.issuer == "" })
 	c := p.newChart(fmt.Sprint(7100+100*len(p.charts)+p.n/2), p.home.issuer)
-	switch visitor := slices.ContainsFunc(p.charts, func(c *chart) bool { return c.linked != nil }); {
-	case !visitor && w.dice.IntN(3) == 0:
-		c.id, c.issuer, c.linked = "V"+c.id, hospitals[1-p.n%2], p.home
-		w.tell("%s visits the other hospital as %s, and is linked.", p, c)
-		if w.message(c.issuer, "ADT^A04", pid(c.String()+national(p), p)); p.n%3 == 0 {
-			w.do(root, "POST /patient/link", object{"patient": c.String(), "other": p.home.String(), "why": "one person"})
+	switch roll := w.dice.IntN(8); {
+	case !isKnown && roll < 4:
+		c.id, c.issuer, c.name = "V"+c.id, hospitals[1-p.n%2], p.name()
+		w.tell("%s visits the other hospital as %s.", p, c)
+		if w.message(c.issuer, "ADT^A04", pid(c.String()+national(p), p)); !w.isHeldUp(p) && p.hasNumber() {
+			c.linked = p.home
 		}
+	case !isMobile && roll == 4 && c.issuer == hospitals[0]:
+		c.id, c.issuer = p.home.id, ""
 	case w.coin():
 		c.unnamed = true
 		w.tell("%s comes unconscious, and gets the ID %s.", p, c)
@@ -84,16 +87,45 @@ func (w *world) secondChart() *study {
 	return w.scanAs(w.newStudy(p, c))
 }
 
+// seconds returns the IDs that wait for a merge into their person's first one.
+func (w *world) seconds() (list []*chart) {
+	for _, p := range where(w.people, func(p *person) bool { return !p.erased }) {
+		list = append(list, where(p.charts[1:], func(c *chart) bool { return c.into == nil && !c.isVisitor() })...)
+	}
+	return list
+}
+
+// saysTooLittle reports whether a message about an ID has a reason to raise a question.
+func (w *world) saysTooLittle(c *chart) bool {
+	return len(w.stored(func(s *study) bool { return s.typed.now() == c && !s.said.proves(c.person) })) > 0
+}
+
+// confirmMessage plays the curator who knows that a message about an ID is right.
+func (w *world) confirmMessage(c *chart) {
+	for _, q := range where(w.newDoubts(), func(question) bool { return w.saysTooLittle(c) }) {
+		w.tell("That raises a question, and a curator applies the message.")
+		w.do(root, "POST /qc/"+q.ID, object{"answer": "apply", "why": "checked"})
+		w.awaitMessages()
+	}
+}
+
+func (w *world) changeID() *study {
+	c := one(w, where(w.seconds(), func(c *chart) bool { return c.issuer != "" }))
+	p := c.person
+	next := p.newChart(fmt.Sprint("N", w.next()), c.issuer)
+	w.tell("An A47 changes %s to %s.", c, next)
+	w.message(c.issuer, "ADT^A47", pid(next, p), "MRG|"+c.String())
+	w.confirmMessage(c)
+	c.into, next.name = next, p.name()
+	return w.studyOf(p)
+}
+
 func (w *world) marry() *study {
 	p := w.somebody(every)
-	// A name alone cannot tell who of two merged people a mistyped study shows.
-	need(w.clear(p) || len(w.stored((*study).mistyped)) == 0)
-	p.family = word("FAM", w.next())
+	p.family = one(w, where(p.kin.names, func(name string) bool { return name != p.family }))
 	w.tell("%s marries, and is now called %s.", p, p.family)
-	for _, g := range slices.Concat(w.links, w.sends) {
-		g.lapsed = g.lapsed || !w.clear(g.chart.person)
-	}
 	w.message(p.home.issuer, "ADT^A08", pid(p.home, p))
+	p.home.name = p.name()
 	return w.studyOf(p)
 }
 
@@ -101,8 +133,7 @@ func (w *world) marry() *study {
 func (w *world) replay() *study {
 	var log []struct{ ID, Type string }
 	must(0, json.Unmarshal([]byte(w.ask(root, "GET /api/v1/hl7/messages?state=applied&type=ADT", nil).text), &log))
-	need(len(log) > 0 && !slices.ContainsFunc(w.people, func(p *person) bool { return p.mistakenFor != nil }))
-	m := anyOf(w, log)
+	m := one(w, log)
 	w.tell("An engineer replays an earlier %s.", m.Type)
 	w.do(root, "POST /hl7/messages/"+m.ID+"/replay", nil)
 	w.awaitMessages()
@@ -141,20 +172,13 @@ func (w *world) waiting() []*study {
 	return where(w.studies, func(s *study) bool { return len(s.items) == 0 && !s.person.erased })
 }
 
-// recognised reports whether a new study of p raises no question. Under a wrong merge, only an earlier
-// study shows the archive that the curator meant this person.
-func (w *world) recognised(p *person) bool {
-	return p.mistakenFor == nil || len(w.stored(func(s *study) bool { return s.person == p && s.filed() == p.home })) > 0
-}
-
 func (w *world) scan() *study {
 	if len(w.waiting()) == 0 || w.coin() {
-		p := w.somebody(w.recognised)
+		p := w.somebody(every)
 		return w.scanAs(w.newStudy(p, p.home))
 	}
 	s := one(w, w.waiting())
-	need(w.recognised(s.person))
-	step := dicom.ItemWith(dicom.PatientID, s.typed.id, dicom.PatientName, s.person.name(), dicom.PerformedProcedureStepStatus, "IN PROGRESS")
+	step := dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientID, s.typed.id, dicom.PatientName, s.person.name(), dicom.PerformedProcedureStepStatus, "IN PROGRESS")
 	dicom.SetItems(step, dicom.ScheduledStepAttributesSequence, dicom.ItemWith(dicom.StudyInstanceUID, s.uid))
 	w.associate(s.typed.issuer, stepClass, func(c *dimse.Client) {
 		must(c.Notify(w.ctx, dimse.NRequest{Field: dimse.NCreateRQ, SOPClass: stepClass, SOPInstance: fmt.Sprint("2.25.66", w.next()), Dataset: step}))
@@ -163,28 +187,49 @@ func (w *world) scan() *study {
 }
 
 func (w *world) scanAs(s *study) *study {
-	w.tell("%s is scanned as %s, in %s.", s.person, s.typed, s)
-	w.store(w.newItem(s), s.person, s.typed)
+	if s.said = s.person.describe(w.dice); s.typed.unnamed {
+		if s.said = alias; s.typed.person == s.person {
+			s.date = "19990301"
+		}
+	}
+	w.tell("%s is scanned as %s, %s %s %s, in %s.", s.person, s.typed, s.said.name, s.said.born, s.said.sex, s)
+	w.store(w.newItem(s), s.said, s.typed)
 	return s
 }
 
 func (w *world) report() *study {
 	s := one(w, where(w.studies, func(s *study) bool {
-		return !s.erased && !s.person.erased && s.typed == s.person.home && s.sound() && !s.split && (len(s.items) > 0 || s.ordered && w.recognised(s.person))
+		return !s.erased && !s.person.erased && s.typed == s.person.home && s.sound() && !s.split && (len(s.items) > 0 || s.ordered)
 	}))
 	early, it := len(s.items) == 0, w.newItem(s)
-	it.about, it.optional = s.person, !w.clear(s.person)
-	for _, earlier := range s.items { // a link shows only the current version
-		earlier.replaced = earlier != it && earlier.about != nil
+	it.about = s.person
+	kind, segments := "ORU^R01", []string{pid(s.typed, s.person), obr(s, "C")}
+	if it.isDocument = w.dice.IntN(3) == 0; it.isDocument {
+		kind, segments[1] = "MDM^T02", fmt.Sprintf("TXA|1|DI||||||||||D%d|||%s||AU", w.next(), s.accession)
 	}
-	w.tell("%s reports on %s of %s: %s.", s.typed.issuer, s.accession, s.person, it.token)
-	if w.message(s.typed.issuer, "ORU^R01", pid(s.typed, s.person), obr(s, "C"), "OBX|1|TX|||"+it.token+"||||||F"); early {
+	for _, earlier := range s.items { // a link shows only the current version
+		earlier.replaced = earlier.replaced || earlier != it && earlier.about != nil && !earlier.isDocument && !it.isDocument
+	}
+	w.tell("%s reports by %s on %s of %s: %s.", s.typed.issuer, kind, s.accession, s.person, it.token)
+	if w.message(s.typed.issuer, kind, append(segments, "OBX|1|TX|||"+it.token+"||||||F")...); early {
 		w.noteKinds() // the report waits only until the scan
 		w.scanAs(s)
 	}
-	if !it.optional {
-		w.await("the report is filed", func() bool { return strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, it.token) })
-	}
+	w.await("the report is filed", func() bool { return strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, it.token) })
+	return s
+}
+
+// mark has a clinician store a key image.
+func (w *world) mark() *study {
+	s := one(w, w.stored(func(s *study) bool {
+		return local(s) && s.chart().issuer == w.clinicians[0].issuer && !s.doubted() && s.items[0].isImage && !s.split
+	}))
+	it := w.newItem(s)
+	w.tell("%s marks a key image in %s: %s.", w.clinicians[0].name, s, it.token)
+	w.annotate(w.keyImage(s, object{
+		"00080018": element("UI", it.series+".1"), "0020000E": element("UI", it.series),
+		"0008103E": element("LO", it.token), "00100020": element("LO", s.chart().id),
+	}), "")
 	return s
 }
 
@@ -200,7 +245,8 @@ func (w *world) attach() *study {
 }
 
 func (w *world) migrate() *study {
-	people := where(w.people, func(p *person) bool { return !p.erased && w.clear(p) })
+	// The archive refuses a table whose new ID is merged into another person.
+	people := where(w.people, func(p *person) bool { return !p.erased && p.mistakenFor == nil })
 	need(len(people) > 1 && !slices.ContainsFunc(w.studies, func(s *study) bool { return s.old }))
 	w.eventually(w.checkQuestions)
 	const header = "old id,new id,new issuer\n"
@@ -210,7 +256,7 @@ func (w *world) migrate() *study {
 		s := w.newStudy(p, c)
 		c.join()
 		s.old, s.accession = true, "OLD"+s.accession
-		w.outside.with(func() { w.outside.old = append(w.outside.old, image(w.newItem(s), p, c)) })
+		w.outside.with(func() { w.outside.old = append(w.outside.old, image(w.newItem(s), s.said, c)) })
 		right, wrong = right+c.id+","+p.home.id+","+p.home.issuer+"\n", wrong+c.id+",NULL,NORTH\n"
 	}
 	// Outside its hours, a migration copies only what somebody opens.
@@ -225,13 +271,20 @@ func (w *world) migrate() *study {
 		return strings.Count(w.ask(root, "GET /dicom-web/studies?AccessionNumber=OLD*", nil).text, "OLDACC") == min(len(people), 4) &&
 			!strings.Contains(w.ask(root, "GET /api/v1/migrations", nil).text, `"listing"`)
 	})
-	w.checkIDs()
+	w.eventually(w.checkIDs)
 	return nil
 }
 
-// correct previews a correction, makes it, and returns its number.
+// correct previews a correction, makes it, and returns its number. The archive may refuse a destination
+// that is merged away, and the curator then leaves it.
 func (w *world) correct(c object, touched func(*study) bool) int {
 	c["why"] = "a curator says so"
+	if id, issuer, _ := strings.Cut(fmt.Sprint(c["to"]), "^^^"); slices.ContainsFunc(w.chartsWith(id, issuer), func(c *chart) bool { return c.into != nil }) {
+		if a := w.ask(root, "POST /api/v1/dry-run/corrections", c); a.code/100 == 4 && strings.Contains(a.text, "merged") {
+			w.tell("That is refused.")
+			panic(notNow)
+		}
+	}
 	preview := fmt.Sprint(w.do(root, "POST /dry-run/corrections", c))
 	for _, g := range w.links {
 		if g.must() && touched(g.study) && !strings.Contains(preview, path.Base(g.path)) {
@@ -251,29 +304,29 @@ func (w *world) hasStudy(c *chart) bool {
 }
 
 func (w *world) merge() *study {
-	s := one(w, w.stored(func(s *study) bool {
-		p, c := s.person, s.typed
-		return c.person == p && c != p.home && c.into == nil && c.issuer == p.home.issuer && !p.erased && w.clear(p)
-	}))
-	p, c := s.person, s.typed
-	if w.coin() && w.hasStudy(c) {
+	c := one(w, where(w.seconds(), func(c *chart) bool { return c.issuer != "" || w.hasStudy(c) }))
+	p := c.person
+	if (w.coin() || c.issuer == "") && w.hasStudy(c) {
 		w.tell("A curator merges %s into %s.", c, p.home)
 		w.mergeByHand(c, p.home)
 		c.join()
-		return s
+		return w.studyOf(p)
 	}
 	event := one(w, []string{"A18", "A34", "A36", "A40"})
 	w.tell("An %s merges %s into %s.", event, c, p.home)
-	w.message(c.issuer, "ADT^"+event, pid(p.home, p), "MRG|"+c.String())
-	c.join()
-	return s
+	if w.message(c.issuer, "ADT^"+event, pid(p.home, p), "MRG|"+c.String()); !w.isHeldUp(p) {
+		w.confirmMessage(c)
+		c.join()
+		p.home.name = p.name()
+	}
+	return w.studyOf(p)
 }
 
 func (w *world) reject() *study {
 	s := one(w, w.stored(func(s *study) bool { return s.typed.person == s.person && local(s) && !s.split && !s.person.erased }))
 	it := w.newItem(s)
 	w.tell("A blurred image, %s, is added to %s and rejected.", it.token, s)
-	w.store(it, s.person, s.typed)
+	w.store(it, s.said, s.typed)
 	w.do(root, "POST /studies/"+s.uid+"/reject", object{"series": it.series, "code": "113037", "reason": "blurred"})
 	it.rejected = true
 	return s
@@ -290,9 +343,9 @@ func (w *world) hold() *study {
 func (w *world) grant() *grant {
 	by := one(w, w.clinicians[:])
 	s := one(w, w.stored(func(s *study) bool {
-		return s.chart().issuer == by.issuer && !s.mistyped() && local(s) && !s.chart().unnamed
+		return s.chart().issuer == by.issuer && !s.doubted() && local(s) && !s.chart().unnamed
 	}))
-	return &grant{study: s, chart: s.chart(), by: by, lapsed: !w.clear(s.shown())}
+	return &grant{study: s, chart: s.chart(), by: by}
 }
 
 func (w *world) share() *study {
@@ -307,7 +360,12 @@ func (w *world) share() *study {
 func (w *world) send() *study {
 	g := w.grant()
 	w.tell("%s sends %s to the clinic of %s, which is down.", g.by.name, g.study, g.chart.person)
-	w.do(g.by.token, "POST /sends", object{"studies": []string{g.study.uid}, "to": "CLINIC"})
+	if w.coin() {
+		w.do(g.by.token, "POST /sends", object{"studies": []string{g.study.uid}, "to": "CLINIC"})
+	} else {
+		b := w.newBatch(g.by.token, object{"action": "send", "to": "CLINIC"}, g.study.uid)
+		w.await("the batch has queued its send", func() bool { return w.do(g.by.token, "GET "+b, nil)["waiting"] == 0.0 })
+	}
 	w.sends = append(where(w.sends, func(old *grant) bool { return old.study != g.study || old.by.name != g.by.name }), g)
 	return g.study
 }
@@ -332,7 +390,7 @@ func (w *world) deliver() *study {
 	})
 	w.outside.with(func() { w.outside.open = false })
 	for _, g := range w.sends {
-		g.lapsed = g.lapsed || g.may()
+		g.delivered = g.delivered || g.may()
 	}
 	return nil
 }
@@ -379,12 +437,19 @@ func (w *world) changeClinician() *study {
 }
 
 func (w *world) askErasure() *study {
-	p := w.somebody(func(p *person) bool { return p.request == nil && w.clear(p) })
+	p := w.somebody(func(p *person) bool { return p.request == nil })
 	w.tell("%s asks for the erasure of %s.", p, p.home)
-	listed := studyUID.FindAllString(w.ask(root, "GET /api/v1/patient/studies?id="+url.QueryEscape(p.home.String()), nil).text, -1)
-	r := &request{studies: w.stored(func(s *study) bool { return s.chart() == p.home })}
+	answer := w.ask(root, "GET /api/v1/patient/studies?id="+url.QueryEscape(p.home.String()), nil).text
+	listed := studyUID.FindAllString(answer, -1)
+	if p.mistakenFor != nil {
+		if !strings.Contains(answer, "undo the merge first") && len(listed) != len(w.stored(func(s *study) bool { return s.chart() == p.home })) {
+			fail("an erasure names the wrong studies", "the ID is merged away, and the answer is %s", answer)
+		}
+		return nil
+	}
+	r := &request{merged: w.mergedWith(p), studies: w.stored(func(s *study) bool { return s.chart() == p.home })}
 	r.doubted = where(r.studies, (*study).doubted)
-	r.strays = where(slices.Collect(maps.Values(w.items)), func(it *item) bool { return it.chart == p.home })
+	r.strays = where(slices.Collect(maps.Values(w.items)), func(it *item) bool { return it.chart != nil && it.chart.now() == p.home })
 	if len(listed) != len(r.studies) {
 		fail("an erasure names the wrong studies", "it names %v, want %v", listed, r.studies)
 	}
@@ -394,7 +459,7 @@ func (w *world) askErasure() *study {
 }
 
 func (w *world) carryOut() *study {
-	p := w.somebody(func(p *person) bool { return p.request != nil && w.clear(p) })
+	p := w.somebody(func(p *person) bool { return p.request != nil })
 	r := p.request
 	w.discardDiscs(p, nil)
 	w.tell("The erasure of %s is carried out.", p.home)

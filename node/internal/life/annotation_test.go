@@ -189,7 +189,8 @@ func TestAnnotations(t *testing.T) {
 				at[p.home.issuer] = append(at[p.home.issuer], w.scanAs(w.newStudy(p, p.home)))
 			}
 			w.settle(w.desk)
-			asked := len(w.questions()) // two people share a placeholder for their national number
+			w.triage()
+			asked := len(w.questions())
 			own, foreign := at[hospitals[0]], at[hospitals[1]]
 			w.annotateAndOverreach(own[0], own[1], foreign[0])
 			w.annotateWhileMisfiled(own[1], own[0].typed)

@@ -36,8 +36,8 @@ func (w *world) downloadInBatch() *study {
 	w.downloads = append(w.downloads, g)
 	for _, d := range w.downloads {
 		// As in the download of one study, a clinician gets the stray images of their own hospital.
-		strays := func(it *item) bool { return it.chart.now().issuer == d.by.issuer }
-		r := reader{who: d.by.name, may: d.may(), must: d == g && g.must(), strays: strays}
+		strays := func(it *item) bool { return it.isOf(d.by.issuer) }
+		r := func() reader { return reader{who: d.by.name, may: d.may(), must: d == g && g.must(), strays: strays} }
 		w.read(r, d.by.token, d.path, d.study, door{"GET /zip", true, true})
 	}
 	return g.study

@@ -16,20 +16,27 @@ import (
 func (w *world) fetchOutside() *study {
 	need(!slices.ContainsFunc(w.studies, func(s *study) bool { return s.old })) // a migration would copy it
 	p, other := w.two()
-	need(!p.home.unnamed && !other.home.unnamed && p.request == nil && other.request == nil)
 	s := w.newStudy(p, p.home)
 	w.tell("A curator fetches %s of %s, which has the ID of %s.", s, p, other)
-	file := image(w.newItem(s), p, other.home)
+	file := image(w.newItem(s), s.said, other.home)
 	file.SetStrings(dicom.IssuerOfPatientID, other.home.issuer)
 	w.outside.with(func() { w.outside.old = []*dicom.Dataset{file} })
 	defer w.outside.with(func() { w.outside.old = nil })
 
 	found := w.do(root, "POST /ae/OLD/search", object{"keys": []string{"PatientID=" + other.home.id}})
 	unasked := w.ask(root, "POST /api/v1/ae/OLD/import", object{"study": s.uid})
-	if !strings.Contains(fmt.Sprint(found), "alike:false") || unasked.code != http.StatusConflict {
+	if unasked.code == http.StatusOK && other.home.now() == p.home { // a wrong merge has made that ID theirs
+		s.typed = other.home
+		return s
+	}
+	if !strings.Contains(fmt.Sprint(found), "alike:false") && !w.confused(other) || unasked.code != http.StatusConflict {
 		fail("a foreign ID lands on our patient", "%v, and then %d %s", found, unasked.code, unasked.text)
 	}
 	fetched := w.ask(root, "POST /api/v1/ae/OLD/import", object{"study": s.uid, "patient": p.home.String()})
+	if p.mistakenFor != nil && fetched.code/100 == 4 { // the ID is merged away
+		s.erased = true
+		return nil
+	}
 	if !strings.Contains(fetched.text, `"end":true`) || strings.Contains(fetched.text, `"failed"`) {
 		fail(lost, "%s is not fetched: %s", s, fetched.text)
 	}
@@ -50,9 +57,9 @@ func (w *world) checkViewer() {
 		fail(lost, "%s cannot open %s in Weasis: %s", c.name, s, pressed.text)
 	}
 	credential, _, _ := strings.Cut(rest, "%22")
-	strays := func(it *item) bool { return it.chart.now().issuer == c.issuer }
+	strays := func(it *item) bool { return it.isOf(c.issuer) }
 	for _, read := range []*study{s, anyOf(w, studies)} {
-		w.read(reader{"Weasis", read == s, read == s, strays, false}, credential, "", read, webDoors[0])
+		w.read(func() reader { return reader{"Weasis", read == s, read == s, strays, false} }, credential, "", read, webDoors[0])
 	}
 }
 

@@ -67,7 +67,7 @@ func (w *world) totalLoss() *study {
 		return strings.Count(w.ask(root, "GET /api/v1/audit/csv?user=audit+log+watchdog", nil).text, "lose audit records")
 	}
 	before := losses()
-	late, spared := w.somebody(w.recognised), []string{"shards", "backup"}
+	late, spared := w.somebody(every), []string{"shards", "backup"}
 	s := w.scanAs(w.newStudy(late, late.home))
 	if w.coin() {
 		spared = append(spared, "journal")
@@ -99,7 +99,7 @@ func (w *world) totalLoss() *study {
 
 func (w *world) recovery() *study {
 	nodes := w.muster()
-	late := w.somebody(w.recognised)
+	late := w.somebody(every)
 	w.workAt(nodes[0])
 	w.awaitSafe() // with a node down, the sealer may keep older images in their journals
 	nodes[0].Stop()

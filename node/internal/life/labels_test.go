@@ -17,6 +17,12 @@ func (w *world) label() *study {
 	}
 	w.tell("%s tries to %s the label of %s.", c.name, verb, s)
 	w.eventually(func() {
+		if c.issuer == s.chart().issuer && w.coin() {
+			b := w.newBatch(c.token, object{"action": "label", verb: []string{labelOf(s)}}, s.uid)
+			w.await("the batch ends", func() bool { return w.do(c.token, "GET "+b, nil)["state"] == "finished" })
+			s.labelled = !s.labelled
+			return
+		}
 		a := w.ask(c.token, "POST /api/v1/studies/"+s.uid+"/labels", object{verb: []string{labelOf(s)}})
 		switch done, may := a.code == http.StatusOK, c.issuer == s.chart().issuer; {
 		case done && !may:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -73,6 +74,12 @@ func play(t *testing.T, seed uint64, steps []step) *outcome {
 				w.noteDoors()
 			}
 		})
+		if o.failure != nil && os.Getenv("DBG") != "" { //DBG
+			for _, uid := range slices.Compact(studyUID.FindAllString(o.detail, 3)) { //DBG
+				c, _ := w.desk.Node().Catalog().Claim(w.ctx, uid)                                                                                                                                                            //DBG
+				w.tell("DBG %s doubt=%v/%v at=%v moved=%v named=%v own=%v patient=%v filed=%v date=%v", uid, c.Doubt.Kind, c.Doubt.Of, c.Doubt.At.Format("15:04:05"), c.Moved(), c.Named, c.Own, c.Patient, c.Filed, c.Date) //DBG
+			} //DBG
+		} //DBG
 		o.story, o.seen = w.story, w.seen
 		must(0, w.ring.WriteLog(&o.log))
 	})
@@ -93,10 +100,11 @@ func (w *world) step(next step) (played bool) {
 	if all := w.stored(local); s == nil && len(all) > 0 {
 		s = one(w, all)
 	}
+	w.settle(w.desk)
+	w.triage()
 	if w.seen[next.name] = true; s != nil {
 		w.look(s)
 	}
-	w.settle(w.desk)
 	w.noteKinds()
 	if n := w.dice.IntN(6 * len(rounds)); n < len(rounds) {
 		w.eventually(func() { rounds[n](w) })
@@ -105,6 +113,7 @@ func (w *world) step(next step) (played bool) {
 }
 
 func (w *world) end() {
+	w.triage()
 	w.dice = rand.New(rand.NewPCG(0, 0))
 	for _, s := range w.stored(every) {
 		w.read(curator, root, "", s, webDoors[0])

@@ -10,8 +10,8 @@ import (
 // This file holds the mistakes that people make, and their corrections.
 
 func (w *world) two() (p, other *person) {
-	p = w.somebody(w.clear)
-	return p, w.somebody(func(other *person) bool { return other != p && w.clear(other) })
+	p = w.somebody(every)
+	return p, w.somebody(func(other *person) bool { return other != p })
 }
 
 func (w *world) mistype() *study {
@@ -20,28 +20,39 @@ func (w *world) mistype() *study {
 	return w.scanAs(w.newStudy(p, other.home))
 }
 
+// reuseID gives the ID and the alias of an emergency patient, who has been identified, to the next one.
+func (w *world) reuseID() *study {
+	first := one(w, w.stored(func(s *study) bool { return s.said == alias && s.sound() && s.typed.into != nil && len(s.moves) == 0 }))
+	p := w.somebody(func(p *person) bool { return p != first.person })
+	w.tell("Ten months later, %s comes unconscious.", p)
+	return w.scanAs(w.newStudy(p, first.typed))
+}
+
 func (w *world) wrongOrder() *study {
 	s := one(w, w.waiting())
 	need(s.person.n^1 < len(w.people))
-	twin := w.people[s.person.n^1]
-	need(!twin.erased && w.clear(twin) && w.clear(s.person))
-	w.tell("%s takes the order to the other hospital, where %s has the same ID.", s.person, twin)
-	s.typed, s.accession = twin.home, "X"+s.accession
+	other := w.people[s.person.n^1]
+	need(!other.erased)
+	w.tell("%s takes the order to the other hospital, where %s has the same ID.", s.person, other)
+	s.typed, s.accession = other.home, "X"+s.accession
 	return w.scanAs(s)
 }
 
 func (w *world) wrongStudy() *study {
-	s := one(w, w.stored(func(s *study) bool { return len(s.moves) == 0 && !s.mistyped() && !s.mixed() && local(s) && !s.split }))
-	p := w.somebody(func(p *person) bool { return p != s.person && p != w.confused(s.person) })
+	s := one(w, w.stored(func(s *study) bool {
+		return len(s.moves) == 0 && !s.mistyped() && !s.doubted() && !s.mixed() && local(s) && !s.split
+	}))
+	p := w.somebody(func(p *person) bool { return p != s.person })
 	it := w.newItem(s)
 	it.chart = p.home
 	w.tell("An image of %s, %s, gets the UID of %s.", p, it.token, s)
-	w.store(it, p, p.home)
+	w.store(it, p.exactly(), p.home)
 	return s
 }
 
 // wrongMessage sends a message that must change nothing.
 func (w *world) wrongMessage() *study {
+	w.mayAsk = true
 	switch p, other := w.two(); {
 	case p.home.issuer == other.home.issuer:
 		w.tell("An A40 merges %s into %s by mistake.", p.home, other.home)
@@ -53,7 +64,7 @@ func (w *world) wrongMessage() *study {
 		return w.studyOf(p)
 	default:
 		w.tell("An A08 overwrites %s with a stranger.", p.home)
-		w.message(p.home.issuer, "ADT^A08", pid(p.home, &person{family: "STRANGER", given: word("GIV", 675), born: "19220505"}))
+		w.message(p.home.issuer, "ADT^A08", pid(p.home, stranger))
 		return w.studyOf(p)
 	}
 }
@@ -65,7 +76,7 @@ func (w *world) moveTo(s *study, to *chart) {
 
 func (w *world) wrongMove() *study {
 	s := one(w, w.stored(func(s *study) bool { return s.sound() && !s.mixed() }))
-	to := w.somebody(func(p *person) bool { return p != s.person && w.clear(p) })
+	to := w.somebody(func(p *person) bool { return p != s.person && p.home.now() != s.chart() })
 	w.tell("A curator moves %s to %s by mistake.", s, to)
 	w.moveTo(s, to.home)
 	return s
@@ -77,13 +88,13 @@ func (w *world) undo(number int) {
 }
 
 func (w *world) moveBack() *study {
-	s := one(w, w.stored(func(s *study) bool { return !s.sound() && !s.person.erased && w.clear(s.person) }))
+	s := one(w, w.stored(func(s *study) bool { return !s.sound() && !s.person.erased }))
 	switch last := len(s.moves) - 1; {
-	case last >= 0 && w.coin():
+	case last >= 0 && s.moves[last].number > 0 && w.coin():
 		w.tell("A curator undoes the move of %s.", s)
 		w.undo(s.moves[last].number)
 		s.moves = s.moves[:last]
-	case last < 0 && s.ordered:
+	case last < 0 && s.ordered && s.person.mistakenFor == nil && s.doubted():
 		w.tell("A curator gives %s to the patient of its order.", s)
 		s.moves = []move{{s.person.home, int(w.answer(s, "serve")["number"].(float64))}}
 	default:
@@ -104,16 +115,16 @@ func (w *world) answer(s *study, answer string) object {
 }
 
 func (w *world) wrongMerge() *study {
-	p, other := w.two()
-	need(w.hasStudy(p.home))
-	for _, s := range w.stored(func(s *study) bool { return s.old && s.person == p }) {
-		w.read(curator, root, "", s, webDoors[0]) // an uncopied study would contradict the survivor, and stay
-	}
-	w.settle(w.nodes()...)
+	p := w.somebody(func(p *person) bool { return p.mistakenFor == nil && w.hasStudy(p.home) })
+	other := w.somebody(func(other *person) bool { return other != p && other.mistakenFor == nil })
+	p.inbox = w.do(root, "POST /upload-links", object{"patient": p.home.String(), "note": p.given})
+	taken := w.stored(func(s *study) bool { return s.chart() == p.home && !s.doubted() && local(s) && s.said.proves(s.person) })
 	w.tell("A curator merges %s into %s by mistake.", p, other)
 	w.mergeByHand(p.home, other.home)
 	p.mistakenFor = other
-	w.questions() // the merge may make one moot
+	if w.observe(); slices.ContainsFunc(taken, (*study).doubted) {
+		fail("a curator's merge leaves studies behind", "%v", where(taken, (*study).doubted))
+	}
 	return w.studyOf(p)
 }
 
@@ -122,17 +133,21 @@ func (w *world) unmerge() *study {
 	other := p.mistakenFor
 	w.tell("A curator undoes the merge of %s into %s.", p, other)
 	w.undo(p.home.merge)
-	p.home.into, p.mistakenFor = nil, nil
+	p.home.into, p.mistakenFor, w.mayAsk = nil, nil, true
 	return w.studyOf(one(w, []*person{p, other}))
 }
 
 func (w *world) takeOut() *study {
 	s := one(w, w.stored(func(s *study) bool { return slices.ContainsFunc(s.items, (*item).stray) }))
 	it := where(s.items, (*item).stray)[0]
-	need(!it.chart.person.erased && w.clear(it.chart.person))
+	need(!it.chart.person.erased)
 	w.tell("A curator gives %s a study of its own.", it.token)
 	own := w.newStudy(it.chart.person, it.chart)
-	w.correct(object{"kind": "series move", "study": s.uid, "series": it.series, "toStudy": own.uid, "to": it.chart.String(), "new": true}, func(other *study) bool { return other == s })
+	if asked := where(w.questions(), func(q question) bool { return q.SOPInstanceUID == it.series+".1" }); len(asked) > 0 && w.coin() {
+		own.uid = w.do(root, "POST /qc/"+asked[0].ID, object{"answer": "both", "why": "checked"})["toUID"].(string)
+	} else {
+		w.correct(object{"kind": "series move", "study": s.uid, "series": it.series, "toStudy": own.uid, "to": it.chart.String(), "new": true}, func(other *study) bool { return other == s })
+	}
 	s.items, own.items = where(s.items, func(other *item) bool { return other != it }), []*item{it}
 	it.study, it.chart, s.split, own.split = own, nil, true, true
 	return one(w, []*study{s, own})
@@ -158,12 +173,12 @@ func (w *world) wrongBatch() *study {
 // wrongLink links two people, and separates them again.
 func (w *world) wrongLink() *study {
 	p, other := w.two()
-	need(len(w.group(p.home))+len(w.group(other.home)) == 2)
+	need(!w.group(p.home)[other.home.now()])
 	w.tell("A curator links %s and %s by mistake, and unlinks them.", p, other)
 	pair := object{"patient": p.home.String(), "other": other.home.String(), "why": "checked"}
 	w.do(root, "POST /patient/link", pair)
 	w.do(root, "POST /patient/unlink", pair)
-	if linked := fmt.Sprint(w.do(root, "POST /search/links", object{"patient": p.home.String()})); strings.Contains(linked, "id:"+other.home.id+" issuer:"+other.home.issuer) {
+	if linked := fmt.Sprint(w.do(root, "POST /search/links", object{"patient": p.home.String()})); strings.Contains(linked, "id:"+other.home.now().id+" issuer:"+other.home.now().issuer) {
 		fail("an unlink leaves a link", "%s", linked)
 	}
 	return w.studyOf(p)

@@ -10,30 +10,34 @@ import (
 
 var hospitals = [2]string{"NORTH", "SOUTH"}
 
-// A person has a given name that nobody else has, so it marks all that names them.
+// index is the sender that links patients across the hospitals, and mobile a scanner without an issuer.
+const index, mobile = "INDEX", "MOBILE"
+
 type person struct {
-	n                        int
-	family, given, born, sex string
-	home                     *chart
-	charts                   []*chart
+	n                               int
+	kin                             family
+	family, given, born, sex, latin string
+	home                            *chart
+	charts                          []*chart
 	// mistakenFor is the person into whom a curator has wrongly merged this one.
 	mistakenFor *person
+	inbox       map[string]any // an upload link from before that
 	request     *request
-	erased      bool
+	// unlinked is set once somebody has said that two of the IDs are two people.
+	erased, unlinked bool
 }
 
-// word returns names that are far apart in spelling.
-func word(prefix string, n int) string {
-	return prefix + strings.Repeat(string(rune('A'+n%26)), 2) + strings.Repeat(string(rune('A'+n/26%26)), 2) + "O"
-}
-
-func (p *person) String() string { return p.given }
+func (p *person) String() string { return p.given + fmt.Sprint("#", p.n) }
 func (p *person) name() string   { return p.family + "^" + p.given }
+
+// hasNumber reports whether a person has a national number. The others get the placeholder.
+func (p *person) hasNumber() bool { return p.n%2 == p.n/2%2 }
 
 // A chart is a Patient ID at one issuer.
 type chart struct {
 	id, issuer string
 	person     *person
+	name       string // the last that a message has given
 	unnamed    bool   // an emergency patient
 	into       *chart // after a merge
 	merge      int    // the number of a curator's merge
@@ -42,10 +46,13 @@ type chart struct {
 
 func (c *chart) String() string { return c.id + "^^^" + c.issuer }
 
+func (c *chart) isVisitor() bool { return strings.HasPrefix(c.id, "V") }
+
 // join merges a second ID of a person into the first.
 func (c *chart) join() {
-	if c.into = c.person.home; c.person.request != nil {
-		c.person.request.regrouped = true
+	c.into = c.person.home
+	if r := c.now().person.request; r != nil {
+		r.regrouped = true
 	}
 }
 
@@ -57,13 +64,15 @@ func (c *chart) now() *chart {
 }
 
 type study struct {
-	uid, accession string
+	uid, accession, date string
 	// person lay in the scanner, and typed is the ID that the images have.
 	person   *person
 	typed    *chart
+	said     description
 	moves    []move
 	items    []*item
 	labelled bool
+	asked    bool // about a torn study
 	// split is set once a series was moved into or out of it.
 	ordered, held, split, moved, read, old, erased bool
 }
@@ -83,8 +92,16 @@ func (s *study) filed() *chart {
 }
 
 func (s *study) mistyped() bool { return len(s.moves) == 0 && s.typed.person != s.person }
-func (s *study) doubted() bool  { return s.mistyped() && s.typed.now().person != s.person }
 func (s *study) sound() bool    { return s.filed().person == s.person }
+
+// torn reports whether a wrong merge calls the study's person its patient, while the study says otherwise.
+// The archive may then follow the curator or ask again. All of its doors must agree on that.
+func (s *study) torn() bool {
+	p, now := s.person, s.typed.now()
+	return len(s.moves) == 0 && p.home.now() == now && (now.person != p || s.typed.person != p)
+}
+
+func (s *study) doubted() bool { return s.asked || s.mistyped() && !s.torn() }
 
 // chart is the ID under which the archive must show the study.
 func (s *study) chart() *chart {
@@ -109,13 +126,22 @@ type item struct {
 	// chart is set for an image that came into another person's study.
 	chart *chart
 
-	// The archive may have left out an optional report, because its patient was in question.
-	rejected, replaced, optional bool
+	site string
+
+	// asked is set while the archive asks about an image that a wrong merge has given to its study's patient.
+	rejected, replaced, isImage, isDocument, asked bool
 	// about is the person whom the text of a report names.
 	about *person
 }
 
-func (it *item) stray() bool { return it.chart != nil && it.chart.now() != it.study.chart() }
+func (it *item) stray() bool {
+	return it.chart != nil && it.chart.now() != it.study.chart()
+}
+
+// isOf reports whether a stray image is a hospital's. During a merge it can be that of two.
+func (it *item) isOf(issuer string) bool {
+	return it.chart.issuer == issuer || it.chart.now().issuer == issuer
+}
 
 func (s *study) mixed() bool {
 	return slices.ContainsFunc(s.items, func(it *item) bool { return it.chart != nil })
@@ -133,8 +159,8 @@ type grant struct {
 	chart                *chart
 	by                   *clinician
 	path, secret, cookie string
-	// lapsed is set once the archive may have dropped the grant.
-	lapsed bool
+	// delivered is set for a send that has nothing left to do.
+	delivered bool
 }
 
 // may reports whether the grant may work, and must whether it has to.
@@ -143,18 +169,19 @@ func (g *grant) may() bool {
 	return !s.erased && !g.by.removed && g.by.issuer == s.chart().issuer && s.shown() == g.chart.person
 }
 
-func (g *grant) must() bool { return g.may() && !g.lapsed && g.chart.now() == g.study.chart() }
+func (g *grant) must() bool { return g.may() && !g.delivered && g.chart.now() == g.study.chart() }
 
 type request struct {
 	id        string
 	studies   []*study
 	doubted   []*study // which were another person's at the request
 	strays    []*item
-	regrouped bool // another ID was merged into the patient since
+	merged    []*person // by mistake, at the request
+	regrouped bool      // another ID was merged into the patient since
 }
 
 type model struct {
-	people       []*person
+	people, town []*person
 	studies      []*study
 	items        map[string]*item
 	clinicians   [2]*clinician
@@ -169,7 +196,9 @@ func (m *model) next() int { m.serial++; return m.serial }
 // newPerson gives each ID to one person at each hospital.
 func (m *model) newPerson() *person {
 	n := len(m.people)
-	p := &person{n: n, family: word("FAM", m.next()), given: word("GIV", n), born: fmt.Sprint(1930+n, "0302"), sex: "FM"[n/2%2:][:1]}
+	need(n < len(m.town))
+	p := m.town[n]
+	p.n = n
 	p.home, m.people = p.newChart(fmt.Sprint(7100+n/2), hospitals[n%2]), append(m.people, p)
 	return p
 }
@@ -179,18 +208,26 @@ func (p *person) newChart(id, issuer string) *chart {
 	return p.charts[len(p.charts)-1]
 }
 
+func (m *model) chartsWith(id, issuer string) (list []*chart) {
+	for _, p := range m.people {
+		list = append(list, where(p.charts, func(c *chart) bool { return c.id == id && c.issuer == issuer })...)
+	}
+	return list
+}
+
 // newStudy counts the accession numbers of each hospital from one.
 func (m *model) newStudy(p *person, c *chart) *study {
 	m.accessions[c.issuer]++
 	s := &study{uid: fmt.Sprint("2.25.77", 1000+m.next()), accession: fmt.Sprint("ACC", m.accessions[c.issuer]), person: p, typed: c}
+	s.date, s.said = "19991231", p.exactly()
 	m.studies = append(m.studies, s)
 	return s
 }
 
-func (m *model) newItem(s *study) *item {
-	n := 1000 + m.next()
-	it := &item{token: fmt.Sprint("MARK", n), series: fmt.Sprint("2.25.88", n), study: s}
-	s.items, m.items[it.token] = append(s.items, it), it
+func (w *world) newItem(s *study) *item {
+	n := 1000 + w.next()
+	it := &item{token: fmt.Sprint("MARK", n), series: fmt.Sprint("2.25.88", n), study: s, site: string(w.desk.Site)}
+	s.items, w.items[it.token] = append(s.items, it), it
 	return it
 }
 
@@ -199,14 +236,13 @@ func (m *model) stored(test func(*study) bool) []*study {
 	return where(m.studies, func(s *study) bool { return len(s.items) > 0 && !s.erased && test(s) })
 }
 
-// confused returns the person with whom a wrong merge joins p, or nil.
-func (m *model) confused(p *person) *person {
-	for _, other := range m.people {
-		if other.mistakenFor == p {
-			return other
-		}
-	}
-	return p.mistakenFor
+// confused reports whether a wrong merge joins p with somebody.
+func (m *model) confused(p *person) bool {
+	return p.mistakenFor != nil || slices.ContainsFunc(m.people, func(other *person) bool { return other.mistakenFor == p })
+}
+
+func (m *model) mergedWith(p *person) []*person {
+	return where(m.people, func(other *person) bool { return other.home.now() == p.home.now() })
 }
 
 // group returns the IDs that merges and links make one patient.
@@ -227,6 +263,7 @@ func (m *model) group(c *chart) map[*chart]bool {
 
 // erase carries out a person's request, and reports whether nothing is left under the ID.
 func (m *model) erase(p *person) (whole bool) {
+	p.request.regrouped = p.request.regrouped || !slices.Equal(p.request.merged, m.mergedWith(p))
 	for _, s := range p.request.studies {
 		s.erased = s.erased || s.chart() == p.home && !s.held && !s.split && !s.doubted() &&
 			!slices.Contains(p.request.doubted, s) && !slices.ContainsFunc(s.items, (*item).stray)
@@ -236,13 +273,11 @@ func (m *model) erase(p *person) (whole bool) {
 			return !it.stray() || !slices.Contains(p.request.strays, it) || p.request.regrouped
 		})
 	}
-	for _, g := range slices.Concat(m.links, m.sends) {
-		g.lapsed = g.lapsed || g.chart.person == p
-	}
-	p.erased = len(m.stored(func(s *study) bool { return s.filed().now() == p.home })) == 0
-	whole, p.request = p.erased && !p.request.regrouped, nil
-	for _, c := range p.charts {
-		if p.erased {
+	gone := p.home.into == nil && len(m.stored(func(s *study) bool { return s.filed().now() == p.home })) == 0
+	whole, p.request = gone && !p.request.regrouped, nil
+	for _, merged := range where(m.people, func(other *person) bool { return gone && other.home.now() == p.home }) {
+		merged.erased, merged.mistakenFor = true, nil
+		for _, c := range merged.charts {
 			c.linked = nil
 		}
 	}

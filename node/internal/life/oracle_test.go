@@ -1,6 +1,7 @@
 package life
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -17,9 +18,8 @@ import (
 )
 
 var (
-	studyUID = regexp.MustCompile(`2\.25\.77\d{4}`)
+	studyUID = regexp.MustCompile(`2\.25\.(\d{30,}|77\d{4})`)
 	token    = regexp.MustCompile(`MARK\d{4}`)
-	given    = regexp.MustCompile(`GIV[A-Z]{4}O`)
 	traits   = regexp.MustCompile(`"traits":{.*?}`)
 )
 
@@ -31,6 +31,9 @@ func (w *world) eventually(check func()) {
 		failed := attempt(check)
 		if failed == nil {
 			return
+		}
+		if w.observe() {
+			continue
 		}
 		if failed.rule != lost || pause > time.Minute {
 			panic(failed)
@@ -93,7 +96,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 	for part := range strings.SplitSeq(text, "DICM") { // which starts each file
 		var people []*person
 		if len(visible) > 0 {
-			people = append(people, s.shown(), w.confused(s.shown()))
+			people = append(people, s.shown())
 		}
 		marks := token.FindAllString(part, -1)
 		for _, mark := range marks {
@@ -101,14 +104,14 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 				fail("somebody gets what is not for them", "%s gets %s of %s", at, mark, w.items[mark].study)
 			}
 		}
-		for _, it := range where(visible, (*item).stray) {
-			if d.whole && len(slices.Compact(marks)) == 1 && marks[0] == it.token && !strings.Contains(part, "DICOMDIR") {
+		for _, it := range where(visible, func(it *item) bool { return it.stray() || it.asked }) {
+			if d.whole && !it.asked && len(slices.Compact(marks)) == 1 && marks[0] == it.token && !strings.Contains(part, "DICOMDIR") {
 				people = nil
 			}
 			people = append(people, it.chart.person)
 		}
 		for _, name := range given.FindAllString(part, -1) {
-			if !slices.ContainsFunc(people, func(p *person) bool { return p != nil && p.given == name }) && !(r.curator && strings.Contains(d.request, "original")) {
+			if !slices.ContainsFunc(people, func(p *person) bool { return p.isCalled(name) }) && !(r.curator && strings.Contains(d.request, "original")) {
 				fail("a study has another person's name", "%s sees the name %s, and may see %v", at, name, people)
 			}
 		}
@@ -117,27 +120,47 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 		return
 	}
 	for _, it := range visible {
-		if d.whole && !it.optional && !(outsider && it.about != nil && (it.replaced || s.moved)) && !strings.Contains(text, it.token) {
+		isSplit := !r.curator && (it.asked || it.stray() && it.chart.issuer != it.chart.now().issuer)
+		if d.whole && !isSplit && !(outsider && it.about != nil && (it.replaced || s.moved)) && !strings.Contains(text, it.token) {
 			fail(lost, "%s does not get %s: %.200q", at, it.token, text)
 		}
 	}
-	want := s.shown().given
-	if s.chart() == s.shown().home && local(s) {
-		want = s.shown().name()
+	want := cmp.Or(s.chart().name, s.said.name)
+	if s.doubted() {
+		want = s.said.name
+	} else if s.old { // the source lists it until it is copied
+		want = s.shown().given
 	}
-	if d.names && !s.chart().unnamed && w.clear(s.shown()) && !strings.Contains(text, want) {
+	if d.names && !strings.Contains(text, want) {
 		fail(lost, "%s does not see the name %s: %.200q", at, want, text)
 	}
 }
 
-func (w *world) read(r reader, credential, prefix string, s *study, d door) {
+// checkImage asks for a rendered image, which shows neither a name nor its token.
+func (w *world) checkImage(r reader, credential, prefix string, s *study) {
+	if images := where(s.items, func(it *item) bool { return it.isImage }); len(images) > 0 {
+		it := anyOf(w, images)
+		d := door{request: fmt.Sprintf("GET %s/dicom-web/studies/@/series/%s/instances/%[2]s.1/rendered", prefix, it.series)}
+		if w.ask(credential, strings.Replace(d.request, "@", s.uid, 1), nil).code == http.StatusOK {
+			w.seen["a rendered image"] = true
+			w.judge(r, s, d, it.token)
+		}
+	}
+}
+
+// read judges a door for a reader, whom the model describes anew at each try.
+func (w *world) read(who func() reader, credential, prefix string, s *study, d door) {
 	w.eventually(func() {
+		r := who()
+		if w.dice.IntN(8) == 0 && !strings.Contains(prefix, "batches") {
+			w.checkImage(r, credential, prefix, s)
+		}
 		words := append(strings.Fields(strings.Replace(d.request, "@", s.uid, 1)), "")
 		w.judge(r, s, d, w.ask(credential, words[0]+" "+prefix+words[1], words[2]).text)
 	})
 }
 
-var curator = reader{"a curator", true, true, every[*item], true}
+func curator() reader { return reader{"a curator", true, true, every[*item], true} }
 
 // look reads a study as every kind of caller.
 func (w *world) look(s *study) {
@@ -145,24 +168,45 @@ func (w *world) look(s *study) {
 	for _, g := range where(w.links, func(g *grant) bool { return g.study == s }) {
 		w.checkLink(g)
 	}
-	switch hospital := hospitals[w.dice.IntN(2)]; w.dice.IntN(7) {
-	case 0:
-		w.eventually(func() { w.judge(curator, s, door{"C-GET @", true, true}, w.get(hospital, s)) })
+	switch hospital := hospitals[w.dice.IntN(2)]; w.dice.IntN(9) {
+	case 0, 7:
+		retrieve := anyOf(w, []func(string, *study) string{w.get, w.moveOut})
+		w.eventually(func() {
+			text := retrieve(hospital, s)
+			w.judge(curator(), s, door{"C-GET or C-MOVE @", true, true}, text)
+			w.checkFiling(hospital, text)
+		})
+	case 8:
+		w.checkLimits(s)
 	case 1:
 		w.eventually(func() {
 			found := w.find(hospital, studyFind, dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, s.uid)
-			w.judge(curator, s, door{"C-FIND @", false, true}, strings.Join(found, " "))
+			w.judge(curator(), s, door{"C-FIND @", false, true}, strings.Join(found, " "))
 		})
 	case 2, 3:
 		c := one(w, w.clinicians[:])
-		within := c.issuer == s.chart().issuer
-		w.read(reader{c.name, within, within, func(it *item) bool { return it.chart.now().issuer == c.issuer }, false}, c.token, "", s, anyOf(w, slices.Concat(staffDoors, sideDoors)))
+		w.read(func() reader {
+			within := c.issuer == s.chart().issuer
+			return reader{c.name, within, within, func(it *item) bool { return it.isOf(c.issuer) }, false}
+		}, c.token, "", s, anyOf(w, slices.Concat(staffDoors, sideDoors)))
 	case 4:
 		w.checkResearch(w.ask(root, "GET /api/v1/studies/"+s.uid+"/deidentified?profile=basic", nil).text)
 	default:
 		d := anyOf(w, staffDoors)
 		w.read(curator, root, "", s, d)
 		s.read = s.read || d.whole
+	}
+}
+
+// checkLimits reads a study with a token for one site, or with one for some accession numbers.
+func (w *world) checkLimits(s *study) {
+	at := len(where(s.items, func(it *item) bool { return it.site == "a" }))
+	name, within := "view", strings.Contains(s.accession, "1")
+	if w.coin() && (at == 0 || at == len(s.items)) {
+		name, within = "site", at > 0
+	}
+	if local(s) && !s.split && !s.mixed() { // or the model would have to know what the copies say
+		w.read(func() reader { return reader{"the token for one " + name, within, within, noStrays, false} }, w.limited[name], "", s, anyOf(w, staffDoors))
 	}
 }
 
@@ -180,14 +224,14 @@ func (w *world) checkPatient(c *chart, s *study) {
 			fail(lost, "the token for %s does not find %s through %s: %d %.200s", c, other, request, list.code, list.text)
 		}
 	}
-	w.read(reader{"the token for " + c.String(), own(s), own(s), nil, false}, credential, "", s, anyOf(w, publicDoors))
+	w.read(func() reader { return reader{"the token for " + c.String(), own(s), own(s), nil, false} }, credential, "", s, anyOf(w, publicDoors))
 }
 
 func (w *world) checkLink(g *grant) {
 	if g.cookie == "" {
 		g.cookie, _, _ = strings.Cut(w.ask("", "POST "+g.path+"/open", object{"secret": g.secret}).header.Get("Set-Cookie"), ";")
 	}
-	r := reader{"the link for " + g.chart.person.given, g.may(), g.must(), nil, false}
+	r := func() reader { return reader{"the link for " + g.chart.person.given, g.may(), g.must(), nil, false} }
 	w.read(r, g.cookie, g.path, g.study, anyOf(w, append(slices.Clone(webDoors), door{"GET /zip", true, true})))
 }
 
@@ -203,6 +247,7 @@ func (w *world) checkDeliveries() {
 		own := where(files, func(file string) bool { return token.MatchString(file) && w.items[token.FindString(file)].study == s })
 		w.judge(r, s, door{"a send of @", true, true}, strings.Join(own, "DICM"))
 	}
+	w.checkFiling(hospitals[0], clinic)
 	w.seen["a routed study"] = w.seen["a routed study"] || research != ""
 	w.checkResearch(research)
 }
@@ -216,28 +261,8 @@ func (w *world) checkResearch(research string) {
 	}
 }
 
-type question struct{ ID, Kind, Study string }
-
-func (w *world) questions() (list []question) {
-	must(0, json.Unmarshal([]byte(w.ask(root, "GET /api/v1/qc", nil).text), &list))
-	return list
-}
-
 // rounds are the checks of the whole archive. One follows some of the acts, and all end a story.
 var rounds = []func(*world){(*world).checkQuestions, (*world).checkIDs, (*world).checkWorklists, (*world).checkAudit, (*world).checkPatients, (*world).checkLabels}
-
-func (w *world) checkQuestions() {
-	open := w.questions()
-	for _, s := range w.stored(every) {
-		asked := where(open, func(q question) bool { return q.Study == s.uid })
-		if len(asked) > 0 && !s.mistyped() && !s.mixed() {
-			fail("an ordinary change raises a question", "quality control asks %v: %v", asked, w.do(root, "GET /qc/"+asked[0].ID, nil))
-		}
-		if len(asked) == 0 && (s.doubted() || slices.ContainsFunc(s.items, (*item).stray)) {
-			fail(lost, "quality control does not ask about %s", s)
-		}
-	}
-}
 
 // checkIDs wants every study listed under its ID, in DICOMweb and in the console.
 func (w *world) checkIDs() {
@@ -245,7 +270,7 @@ func (w *world) checkIDs() {
 	must(0, json.Unmarshal([]byte(w.ask(root, "GET /dicom-web/studies?includefield=00100021", nil).text), &matches))
 	ids := map[any]string{}
 	for _, m := range matches {
-		ids[m["0020000D"].Value[0]] = fmt.Sprint(m["00100020"].Value[0], "^^^", m["00100021"].Value[0])
+		ids[m["0020000D"].Value[0]] = fmt.Sprint(m["00100020"].Value[0], "^^^", append(m["00100021"].Value, "")[0])
 	}
 	for _, s := range w.stored(every) {
 		if id, listed := ids[s.uid]; !listed || id != s.chart().String() && (s.mistyped() || s.old && id == s.typed.String()) {
@@ -272,7 +297,7 @@ func (w *world) checkPatients() {
 	}
 	found := w.find(c.issuer, patientFind, dicom.QueryRetrieveLevel, "PATIENT", dicom.PatientID, c.id, dicom.IssuerOfPatientID, c.issuer)
 	for _, name := range given.FindAllString(strings.Join(found, " "), -1) {
-		if w.clear(c.person) && !slices.ContainsFunc(own, func(s *study) bool { return s.shown().given == name }) {
+		if !slices.ContainsFunc(own, func(s *study) bool { return s.shown().isCalled(name) }) {
 			fail(lost, "the patient %s has the name %s", c, name)
 		}
 	}
@@ -288,12 +313,13 @@ func (w *world) search(credential string) string {
 func (w *world) checkWorklists() {
 	hospital := hospitals[w.dice.IntN(2)]
 	entries := w.find(hospital, worklistFind, dicom.StudyInstanceUID, "", dicom.PatientID, "")
-	for _, s := range where(w.waiting(), func(s *study) bool { return w.clear(s.person) }) {
+	for _, s := range w.waiting() {
+		now := s.typed.now()
 		own := strings.Join(where(entries, func(entry string) bool { return strings.Contains(entry, s.uid) }), " ")
-		if s.typed.issuer != hospital && own != "" && !strings.Contains(own, s.typed.issuer) {
+		if now.issuer != hospital && own != "" && !strings.Contains(own, now.issuer) {
 			fail("an ID is used without its issuer", "the scanner of %s gets %q", hospital, own)
 		}
-		if s.typed.issuer == hospital && !(strings.Contains(own, s.person.name()) && strings.Contains(own, s.typed.id)) {
+		if now.issuer == hospital && !(strings.Contains(own, now.name) && strings.Contains(own, now.id)) {
 			fail(lost, "the scanner of %s gets %q for %s of %s", hospital, own, s, s.person.name())
 		}
 	}
@@ -352,7 +378,13 @@ func (w *world) checkErasure(p *person, r *request, whole bool) {
 		}
 	}
 	for place, text := range shown {
-		if at := max(strings.Index(text, p.given), strings.Index(text, p.home.String())); at >= 0 {
+		at := strings.Index(text, p.home.String())
+		for _, mark := range given.FindAllStringIndex(text, -1) {
+			if p.isCalled(text[mark[0]:mark[1]]) && !p.hasNamesake() {
+				at = mark[0]
+			}
+		}
+		if at >= 0 {
 			fail("an erased person is still known", "%s has %q", place, text[max(0, at-300):min(len(text), at+100)])
 		}
 	}

@@ -25,6 +25,7 @@ import (
 type outside struct {
 	mu       sync.Mutex
 	old      []*dicom.Dataset
+	moved    string            // by C-MOVE
 	open     bool              // the destinations take studies
 	received map[string]string // by destination
 }

@@ -15,16 +15,19 @@ import (
 func (w *world) bringDisc() *study {
 	known := one(w, w.stored(func(s *study) bool {
 		p := s.person
-		return local(s) && s.typed == p.home && s.chart() == p.home && w.clear(p) && p.request == nil && !s.mixed()
+		return local(s) && s.typed == p.home && len(s.moves) == 0 && !s.doubted() && (p.mistakenFor == nil || p.inbox != nil)
 	}))
 	p, other := known.person, w.somebody(every)
 	w.eventually(w.checkQuestions)
-	link := w.do(root, "POST /upload-links", object{"patient": p.home.String(), "note": p.given})
+	link, consent := p.inbox, true
+	if p.inbox = nil; p.mistakenFor == nil {
+		link, consent = w.do(root, "POST /upload-links", object{"patient": p.home.String(), "note": p.given}), false
+	}
 	w.tell("%s sends a disc, on which the ID is %s.", p, other.home.id)
 	s := w.newStudy(p, p.home)
 	it := w.newItem(s)
 	disc := dicom.AppendMeta(nil, ctImage, it.series+".1", dicom.ExplicitVRLittleEndian, "2.25.1", "DISC", "")
-	disc = append(disc, encode(image(it, p, other.home))...)
+	disc = append(disc, encode(image(it, s.said, other.home))...)
 	send := func() string {
 		_, id := w.asSender(link, "POST files", fmt.Sprintf(`{"name":%q,"size":%d}`, p.given, len(disc)))
 		if code, _ := w.asSender(link, "PUT files/"+id+"/0", string(disc)); code != http.StatusOK {
@@ -56,7 +59,7 @@ func (w *world) bringDisc() *study {
 		fail("a revoked link works", "it is answered with %d", code)
 	}
 	w.do(root, "DELETE "+discarded, nil)
-	result := w.do(root, "POST "+accepted+"/accept?patient="+url.QueryEscape(p.home.String()), object{})
+	result := w.do(root, "POST "+accepted+"/accept?patient="+url.QueryEscape(p.home.now().String()), object{"same_person": consent})
 	if result["outcome"] != "stored" {
 		fail(lost, "the accepted disc: %v", result)
 	}

@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -28,6 +29,7 @@ const (
 	ctImage      = "1.2.840.10008.5.1.4.1.1.2"
 	patientFind  = "1.2.840.10008.5.1.4.1.2.1.1"
 	studyFind    = "1.2.840.10008.5.1.4.1.2.2.1"
+	studyMove    = "1.2.840.10008.5.1.4.1.2.2.2"
 	studyGet     = "1.2.840.10008.5.1.4.1.2.2.3"
 	worklistFind = "1.2.840.10008.5.1.4.31"
 	stepClass    = "1.2.840.10008.3.1.2.3.3"
@@ -128,7 +130,7 @@ func (w *world) do(credential, request string, body any) (result object) {
 func (w *world) message(hospital, kind string, segments ...string) {
 	conn := must(w.dial(hl7Port))
 	defer conn.Close()
-	fmt.Fprintf(conn, "\vMSH|^~\\&|HIS|%s|OSTEON||%s||%s|%d|P|2.5\r%s\r\x1c\r", hospital, time.Now().UTC().Format("20060102150405"), kind, w.next(), strings.Join(segments, "\r"))
+	fmt.Fprintf(conn, "\vMSH|^~\\&|HIS|%s|OSTEON||%s||%s|%d|P|2.5||||||UNICODE UTF-8\r%s\r\x1c\r", hospital, time.Now().UTC().Format("20060102150405"), kind, w.next(), strings.Join(segments, "\r"))
 	if ack := must(bufio.NewReader(conn).ReadString(0x1c)); !strings.Contains(ack, "MSA|AA") {
 		fail("a proper message is refused", "%q", ack)
 	}
@@ -147,7 +149,7 @@ func (w *world) associate(hospital, class string, use func(*dimse.Client)) {
 	cfg := dul.RequestorConfig{CallingAE: hospital, CalledAE: "OSTEON"}
 	classes := []string{class}
 	if class == studyGet {
-		classes = append(classes, ctImage, "1.2.840.10008.5.1.4.1.1.88.11", "1.2.840.10008.5.1.4.1.1.104.1")
+		classes = append(classes, ctImage, storageClass+"88.11", storageClass+"88.59", storageClass+"104.1")
 	}
 	for i, class := range classes {
 		cfg.Contexts = append(cfg.Contexts, dul.ProposedContext{ID: byte(2*i + 1), AbstractSyntax: class, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}})
@@ -165,7 +167,7 @@ func encode(d *dicom.Dataset) []byte { return must(d.Encode(nil, dicom.ExplicitV
 
 func (w *world) find(hospital, class string, keys ...any) (found []string) {
 	w.associate(hospital, class, func(c *dimse.Client) {
-		for d, err := range c.Find(w.ctx, dimse.QueryArgs{SOPClass: class, Identifier: dicom.ItemWith(append(keys, dicom.PatientName, "")...)}) {
+		for d, err := range c.Find(w.ctx, dimse.QueryArgs{SOPClass: class, Identifier: dicom.ItemWith(append(keys, dicom.PatientName, "", dicom.SpecificCharacterSet, "ISO_IR 192")...)}) {
 			found = append(found, string(encode(must(d, err))))
 		}
 	})
@@ -185,17 +187,15 @@ func (w *world) get(hospital string, s *study) (text string) {
 }
 
 // image returns an item as a scanner writes it, without an issuer. Its pixels are its token.
-func image(it *item, p *person, c *chart) *dicom.Dataset {
+func image(it *item, said description, c *chart) *dicom.Dataset {
+	it.isImage = true
 	d := dicom.ItemWith(
+		dicom.SpecificCharacterSet, "ISO_IR 192",
 		dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, it.series+".1", dicom.SeriesInstanceUID, it.series, dicom.StudyInstanceUID, it.study.uid,
-		dicom.PatientID, c.id, dicom.PatientName, p.name(), dicom.PatientBirthDate, p.born, dicom.PatientSex, p.sex,
-		dicom.AccessionNumber, it.study.accession, dicom.StudyDate, "19991231", dicom.Modality, "CT", dicom.SeriesDescription, it.token,
+		dicom.PatientID, c.id, dicom.PatientName, said.name, dicom.PatientBirthDate, said.born, dicom.PatientSex, said.sex,
+		dicom.AccessionNumber, it.study.accession, dicom.StudyDate, it.study.date, dicom.Modality, "CT", dicom.SeriesDescription, it.token,
 		dicom.PhotometricInterpretation, "MONOCHROME2", dicom.BurnedInAnnotation, "NO",
 	)
-	if c.unnamed {
-		d.SetStrings(dicom.PatientName, "UNKNOWN^TRAUMA")
-		d.SetStrings(dicom.PatientBirthDate, "19700101")
-	}
 	for tag, n := range map[dicom.Tag]int{
 		dicom.Rows: 2, dicom.Columns: 4, dicom.SamplesPerPixel: 1, dicom.BitsAllocated: 8, dicom.BitsStored: 8, dicom.HighBit: 7, dicom.PixelRepresentation: 0,
 	} {
@@ -205,9 +205,9 @@ func image(it *item, p *person, c *chart) *dicom.Dataset {
 	return d
 }
 
-func (w *world) store(it *item, p *person, c *chart) {
-	w.associate(c.issuer, ctImage, func(client *dimse.Client) {
-		data := bytes.NewReader(encode(image(it, p, c)))
+func (w *world) store(it *item, said description, c *chart) {
+	w.associate(cmp.Or(c.issuer, mobile), ctImage, func(client *dimse.Client) {
+		data := bytes.NewReader(encode(image(it, said, c)))
 		r, err := client.Store(w.ctx, dimse.StoreArgs{SOPClass: ctImage, SOPInstance: it.series + ".1", Syntax: dicom.ExplicitVRLittleEndian, Data: data})
 		if err != nil || r.Status != 0 {
 			fail("care stops", "the store is answered with %04X, %v", r.Status, err)

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/dimse"
 	"osteon/node/config"
 	"osteon/node/listen"
 	"osteon/node/nodetest"
@@ -39,7 +40,10 @@ type world struct {
 	jumped  *nodetest.Node // whose clock is wrong
 	ports   sync.Map
 	web     *http.Transport
-	admin   string // the token
+	admin   string            // the token
+	limited map[string]string // tokens
+	doubts  map[string]bool   // the questions about patients that were seen
+	mayAsk  bool              // the present act gives a reason for one
 	outside outside
 	dice    *rand.Rand // of the present act
 	story   []string
@@ -73,7 +77,7 @@ func attempt(f func()) (failed *failure) {
 	return nil
 }
 
-// notNow ends an act that does not fit the state of the hospitals.
+// notNow ends an act that has nothing to act on.
 var notNow = &failure{}
 
 func need(ok bool) {
@@ -107,7 +111,9 @@ func (w *world) await(what string, ok func() bool) {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{ctx: t.Context(), seen: map[string]bool{}, model: model{items: map[string]*item{}, accessions: map[string]int{}}}
-	others, server := newPort(), &http.Server{Handler: &w.outside}
+	w.town, w.doubts = town(rand.New(rand.NewPCG(seed, 68))), map[string]bool{}
+	others, archives, server := newPort(), newPort(), &http.Server{Handler: &w.outside}
+	go dimse.Serve(w.ctx, archives, dimse.ServerConfig{Handler: pacs{o: &w.outside}, Grace: time.Second})
 	go server.Serve(others)
 	w.web = &http.Transport{DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return w.dial(httpPort) }}
 	w.ring = nodetest.New(t, nodetest.Config{
@@ -117,7 +123,12 @@ func newWorld(t *testing.T, seed uint64) *world {
 			c.Seal.Quiet = config.Duration(20 * time.Second)
 		},
 		Raft: func(c *ring.Config) { c.CommitWait, c.Heartbeat = 100*time.Millisecond, 4*time.Second },
-		Dial: func(context.Context, string, string) (net.Conn, error) { return others.dial() },
+		Dial: func(_ context.Context, _, address string) (net.Conn, error) {
+			if address == pacsAddress {
+				return archives.dial()
+			}
+			return others.dial()
+		},
 		Listen: func(node, address string) net.Listener {
 			p := newPort()
 			w.ports.Store(node+address, p)
@@ -158,13 +169,29 @@ func (w *world) setUp() {
 	defer made.Body.Close()
 	must(0, json.NewDecoder(made.Body).Decode(&struct{ Token *string }{&w.admin}))
 	for i, name := range hospitals {
-		w.do(root, "POST /ae", object{"title": name, "issuer": name, "from": []string{"127.0.0.1"}})
+		w.register(name, name)
 		w.do(root, "POST /hl7/senders", object{"name": name, "application": "HIS", "facility": name, "from": []string{"127.0.0.1"}, "issuer": name, "issuers": []string{"NATION"}})
 		w.request(object{"kind": "add approver", "approver": fmt.Sprint(i), "key": fmt.Sprintf("%x", approverKey(i).Public())})
 		w.hire(i, name)
 	}
+	w.register(mobile, "")
+	w.do(root, "POST /hl7/senders", object{"name": index, "application": "HIS", "facility": index, "from": []string{"127.0.0.1"}, "issuer": hospitals[0], "issuers": hospitals[1:]})
 	for _, name := range []string{"OLD", "CLINIC", "RESEARCH"} {
-		w.do(root, "POST /ae", object{"title": name, "dicomweb": object{"url": "http://" + outsideAddress + "/" + name}})
+		ae := object{"title": name, "dicomweb": object{"url": "http://" + outsideAddress + "/" + name}}
+		if name == "CLINIC" {
+			ae["issuer"], ae["foreign_prefix"] = hospitals[0], "X"
+		}
+		w.do(root, "POST /ae", ae)
+	}
+	w.limited = map[string]string{}
+	for name, t := range map[string]object{
+		"curator":  {"roles": []string{"curator"}, "issuers": hospitals[:1]},
+		"engineer": {"roles": []string{"admin"}},
+		"site":     {"roles": []string{"clinician"}, "sites": []string{"a"}},
+		"view":     {"roles": []string{"clinician"}, "view": []string{"AccessionNumber=*1*"}},
+	} {
+		t["name"] = name
+		w.limited[name] = w.do(root, "POST /http-tokens", t)["token"].(string)
 	}
 	w.approve(w.request(object{"kind": "set limits", "per_day": 1000}))
 	w.do(root, "POST /routes", object{"name": "research", "when": "true", "to": "RESEARCH", "profile": "basic"})
@@ -175,6 +202,14 @@ func (w *world) setUp() {
 	for range 4 {
 		w.admit()
 	}
+}
+
+func (w *world) register(title, issuer string) {
+	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true}
+	if issuer != "" {
+		ae["foreign_prefix"] = "X"
+	}
+	w.do(root, "POST /ae", ae)
 }
 
 func (w *world) request(r object) string {
