@@ -210,3 +210,16 @@ func TestEverySearchFindsTheSamePatients(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIssuerIsNotGivenToADisputedOrLinkedID(t *testing.T) {
+	t.Parallel()
+	c := newEmptyClinic(t)
+	for i, who := range []string{"3 - TEST^SCAN 20000202 M", "3 - LARCH^LENA 19610203 F", "4 - ELM^EDNA 19550607 F"} {
+		c.examine(i+1, who)
+	}
+	c.says("patient link 4^^^ 9^^^WEST --reason one", "")
+	c.says("ae add TEST --from 127.0.0.1 --issuer EAST", "TEST")
+	c.says("qc issuer TEST --reason x --dry-run", "would give 0 studies", "several people under this ID", "the patient is linked")
+	c.awaitQuestions(1)
+	c.says("patient list --search lena", "No patient matches")
+}

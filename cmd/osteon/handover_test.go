@@ -37,7 +37,7 @@ func TestAStudyKeepsWhatItsRingKnows(t *testing.T) {
 	if got := report(); !strings.Contains(got, "service links") || !strings.Contains(got, "service quality") {
 		t.Errorf("the report does not say what the source keeps back: %s", got)
 	}
-	old.says("ae add OSTEON --alias OLD --from 127.0.0.1 --allow query,retrieve,links,quality --replace", "")
+	old.says("ae add OSTEON --alias OLD --from 127.0.0.1 --allow query,retrieve,links,quality --issuer WEST --foreign-prefix X --replace", "")
 	buyer.says("ae fetch OLD 2.25.1000002 2.25.1000005", "")
 
 	buyer.says("patient list", "6001 EAST Иванов^Олег", "6002 EAST GINKGO^GRETA 19430506 F 1", "6004 EAST HAZEL^HUGO", "77 WEST GINKGO^GRETA")
@@ -54,8 +54,16 @@ func TestAStudyKeepsWhatItsRingKnows(t *testing.T) {
 	}
 
 	old.says("study move 2.25.1000003 --patient 6001^^^EAST --reason later", "")
-	if got := report(); !strings.Contains(got, "the source lists the study under another ID") {
-		t.Errorf("the report does not compare the patients: %s", got)
+	old.examine(6, "6003 - LARCH^LENA 19610203 F")
+	old.examine(7, "6002 - ROWAN^RITA 19710203 F")
+	old.says("study hold 2.25.1000006 --reason lawsuit", "")
+	old.says("study reject 2.25.1000006 --for safety", "")
+	buyer.says("ae fetch OLD 2.25.1000007", "")
+	got := report()
+	for _, want := range []string{"the source lists the study under another ID", "the source has an open question", "1 wholly rejected studies have a legal hold"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the report lacks %q: %s", want, got)
+		}
 	}
 }
 

@@ -211,6 +211,7 @@ func (q *Queue) add(ctx context.Context, p catalog.Principal, g *Grant, items []
 		return nil, err
 	}
 	var admitted []queue.Entry
+	patients := map[catalog.PatientKey]bool{}
 	for _, item := range items {
 		named := item.Profile != ""
 		if item.Profile = project.Name(item.Profile); named && item.Profile == "" {
@@ -221,6 +222,9 @@ func (q *Queue) add(ctx context.Context, p catalog.Principal, g *Grant, items []
 			continue
 		}
 		c.Show(ctx, item.Study, study.PatientKey)
+		if patients[study.PatientKey] = true; err == nil && c.Emergency != "" && len(patients) > 1 {
+			err = invalid{errors.New("emergency access serves one patient at a time; send each patient's studies separately")}
+		}
 		if err == nil && noQuorum != nil {
 			err = q.admitAlone(ctx, c.Who, item, noQuorum)
 		}

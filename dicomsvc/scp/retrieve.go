@@ -407,12 +407,11 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 	if in.Whose().Unconfirmed { // refused here, so that the other studies of the request still go
 		return &parcel{err: query.ErrUnconfirmedMove}
 	}
-	in, err := t.to.For(ctx, in)
-	if err != nil {
-		return &parcel{err: err}
-	}
-	if t.isForRing {
+	var err error
+	if t.isForRing { // a ring knows issuers, and must get the originals
 		in = retrieve.WithCharset(t.server.cfg.Archive.Retrieval(), in)
+	} else if in, err = t.to.For(ctx, in); err != nil {
+		return &parcel{err: err}
 	}
 	syntaxes := takes(in.SOPClassUID)
 	if len(syntaxes) == 0 {

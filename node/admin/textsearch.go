@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/browse"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/adt"
+	"osteon/dicomsvc/parse"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -27,6 +29,9 @@ func (h *studyAPI) listed(c call, f StudyFilter, size int, visit func(browse.Stu
 	q := browse.Request{
 		Text: f.Text, Name: f.Name, ID: f.Patient, Accession: f.Accession, Date: f.Date, Modality: f.Modality, Description: f.Description,
 		Limit: min(size, browse.PageMax), RoughTotal: true,
+	}
+	if id := parse.Trim(f.Patient); !strings.ContainsAny(id, "*?^") {
+		q.ID, q.PatientID = "", id
 	}
 	for ; q.Offset < listedMax; q.Offset += q.Limit {
 		page, err := h.lister.List(c.ctx, c.by, q)
@@ -76,7 +81,8 @@ func (h *studyAPI) patientsByText(c call, f PatientFilter) (list PatientList, er
 		return hasRoom
 	}
 	list.More, err = h.listed(c, StudyFilter{PatientFilter: f}, 10*f.Limit, func(s browse.Study) bool {
-		return add(curate.PatientSummary{ID: s.PatientID, Issuer: s.Issuer, Name: s.PatientName, BirthDate: s.BirthDate, Sex: s.Sex})
+		// A study in question may be a stranger's, whose name must not lead to this patient.
+		return s.Doubted && !strings.Contains(f.Text, s.PatientID) || add(curate.PatientSummary{ID: s.PatientID, Issuer: s.Issuer, Name: s.PatientName, BirthDate: s.BirthDate, Sex: s.Sex})
 	})
 	if err == nil && !list.More && f.Name+f.Patient == "" && h.guard.PermitsAll(c.by, access.Query) {
 		var admitted []adt.Record

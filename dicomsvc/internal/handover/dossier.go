@@ -46,10 +46,14 @@ type Dossier struct {
 	Rejected map[string][]string `json:"rejected,omitempty"`
 	// Links are the other identities of the patient.
 	Links []Link `json:"links,omitempty"`
+	// InQuestion is set if the source doubts the study's patient.
+	InQuestion bool `json:"in_question,omitempty"`
 	// Lacks names the services that the caller needs at the source to get everything: links or quality.
 	Lacks []string `json:"lacks,omitempty"`
 	// Hidden counts the wholly rejected studies that the caller cannot list. It answers WholeRing.
 	Hidden int `json:"hidden,omitempty"`
+	// HiddenHeld counts those of them that have a legal hold.
+	HiddenHeld int `json:"hidden_held,omitempty"`
 }
 
 // A Hold is a legal hold. Its reason stays at the source, because any device can ask.

@@ -32,6 +32,9 @@ func (g Giver) Dossier(ctx context.Context, p catalog.Principal, uid string) (d 
 		return d, err
 	}
 	d.First, d.Last = study.First.UTC(), study.Last.UTC()
+	if d.InQuestion, err = g.Identities.Questioned(ctx, g.Catalog.Reader, uid); err != nil {
+		return d, err
+	}
 	holds, err := g.Catalog.HoldsOf(ctx, uid)
 	for _, h := range holds {
 		d.Holds = append(d.Holds, Hold{h.ID, h.At.UTC()})
@@ -99,7 +102,11 @@ func (g Giver) Whole(ctx context.Context, p catalog.Principal) (d Dossier, _ err
 			d.Lacks = []string{"quality"}
 		}
 		if seen.Instances == 0 {
-			d.Hidden++
+			holds, err := g.Catalog.HoldsOf(ctx, uid)
+			if err != nil {
+				return d, err
+			}
+			d.Hidden, d.HiddenHeld = d.Hidden+1, d.HiddenHeld+min(len(holds), 1)
 		}
 	}
 	return d, nil

@@ -178,6 +178,10 @@ func (l Link) key(c Copy, patient catalog.PatientKey) catalog.PatientKey {
 
 // link counts as a message: it raises a question if it would join two people, and a later unlink holds.
 func (t Taker) link(ctx context.Context, c Copy, patient catalog.PatientKey) error {
+	claims, err := t.Catalog.Claims(ctx, patient)
+	if err != nil || slices.ContainsFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Kind != 0 }) {
+		return err // this ring does not know yet whose the ID is
+	}
 	linked, err := t.Identities.Linked(ctx, patient)
 	for _, l := range c.Dossier.Links {
 		if other := l.key(c, patient); err == nil && !slices.Contains(linked, other) && !l.At.IsZero() {
@@ -217,6 +221,9 @@ func Gaps(ctx context.Context, r *catalog.Reader, identities *identity.Service, 
 	}
 	if c.Dossier == nil || err != nil {
 		return gaps, err
+	}
+	if c.Dossier.InQuestion {
+		note(true, true, "the source has an open question about the study's patient; answer it there, and give the study that patient here")
 	}
 	again := fmt.Sprintf("osteon ae fetch %s %s", c.Source, c.Study)
 	for _, service := range c.Dossier.Lacks {

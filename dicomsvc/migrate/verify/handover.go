@@ -56,6 +56,8 @@ func noteHidden(ctx context.Context, source peer.Archive, f *finding) error {
 	case whole.Dossier == nil || whole.Dossier.Hidden == 0:
 	case slices.Contains(whole.Dossier.Lacks, "quality"):
 		f.note(Lacking, "", "", "the source keeps back studies that were rejected for quality; allow this ring the service quality there")
+	case whole.Dossier.HiddenHeld > 0:
+		f.note(Lacking, "", "", fmt.Sprintf("%d wholly rejected studies have a legal hold, and stay at the source; restore them there, and copy them", whole.Dossier.HiddenHeld))
 	default:
 		f.note(Left, "", "", fmt.Sprintf("%d wholly rejected studies stay at the source; its console lists them under Quality control", whole.Dossier.Hidden))
 	}

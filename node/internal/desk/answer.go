@@ -180,13 +180,11 @@ func (r *run) answerStudies(ctx context.Context, id string, answer curate.Answer
 	if q.Item.Kind == 0 {
 		return part, badRequest("an answer about a message cannot be undone; give it with osteon qc resolve")
 	}
-	if q.Item.Kind == catalog.QCIdentity {
-		open := slices.DeleteFunc(slices.Clone(q.Descriptions), func(d Description) bool { return !strings.HasPrefix(d.Question, q.Kind) })
-		if len(open) > 1 { // they may be several people
-			return part, badRequest("several descriptions of this ID are in question; answer each with osteon qc resolve")
-		} else if len(open) == 1 && open[0].Conflicts {
-			part.Conflicts++
-		}
+	if q.Item.Kind == catalog.QCIdentity && q.rivals > 1 { // they may be several people
+		return part, badRequest("several descriptions of this ID are in question; answer each with osteon qc resolve")
+	}
+	if q.Item.Kind == catalog.QCIdentity && len(q.Descriptions) > 0 && q.Descriptions[0].Conflicts {
+		part.Conflicts++
 	}
 	d, err := curate.DecisionFor(ctx, r.cfg.Curate, r.who, q.Item, answer, r.why)
 	if err == nil {

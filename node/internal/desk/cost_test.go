@@ -55,7 +55,7 @@ func processorTime() time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// With -v -open 50000, this test prints the figures of docs/guide/patient-identity.md.
+// With -v -open 50000, this test prints the costs for a large migration.
 func TestAPageAndAnAnswerReadNoMoreRowsWithManyQuestions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := nodetest.New(t, nodetest.Config{Configure: func(_ string, c *config.Config) {

@@ -2,6 +2,7 @@ package desk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -65,7 +66,10 @@ func (d *Desk) Assign(ctx context.Context, p catalog.Principal, a Assignment, is
 		patients.Go(func() (err error) {
 			for i := 0; i < len(studies) && err == nil; i++ {
 				var part Outcome
-				failed := r.assign(ctx, studies[i], catalog.PatientKey{ID: id, Issuer: ae.Issuer}, &part)
+				failed := r.checkUndisputed(ctx, studies[i], ae.Title)
+				if failed == nil {
+					failed = r.assign(ctx, studies[i], catalog.PatientKey{ID: id, Issuer: ae.Issuer}, &part)
+				}
 				err = r.note(studies[i].StudyInstanceUID, part, failed)
 			}
 			return err
@@ -93,6 +97,30 @@ func (d *Desk) lacksIssuer(ctx context.Context, uid string, ae catalog.AE) (*cat
 		return nil, err
 	}
 	return study, nil
+}
+
+// checkUndisputed refuses a study if its sender has several people under its ID, because the first to move
+// would take the ID. It also refuses a linked patient, whose link would stay behind.
+func (r *run) checkUndisputed(ctx context.Context, study *catalog.Study, sender string) error {
+	linked, err1 := r.cfg.Identities.Linked(ctx, study.PatientKey)
+	claims, err2 := r.cfg.Catalog.Claims(ctx, study.PatientKey)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	} else if len(linked) > 1 {
+		return fmt.Errorf("%w: the patient is linked; merge them into the ID with the issuer, so that the link follows", status.ErrConflict)
+	}
+	rule, own := r.cfg.Identities.Rule(), catalog.TraitsOf(study.PatientAttributes)
+	for _, c := range claims {
+		if rule.Same(own, c.Own) || c.Doubt.Kind == 0 && rule.Same(own, c.Filed) {
+			continue
+		}
+		if s, err := r.subjectOf(ctx, c); err != nil {
+			return err
+		} else if strings.EqualFold(senderOf(s), sender) {
+			return fmt.Errorf("%w: the sender describes several people under this ID; answer that in osteon qc list first", status.ErrConflict)
+		}
+	}
+	return nil
 }
 
 // assign lets the study keep its description. A move counts as a person's word on whose the study is, so

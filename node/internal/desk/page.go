@@ -46,6 +46,8 @@ type Question struct {
 	Sender, Site string
 	// Descriptions has those of the Patient ID. For a question about an instance, it has that of its study.
 	Descriptions []Description
+
+	rivals int // the descriptions in question, also those beyond the caller's limits
 }
 
 // A Description is an identity.Description with the ID under which it is answered, if it is in question.
@@ -185,7 +187,7 @@ func (l *lister) describe(ctx context.Context, entries []*entry) (q Question, er
 			continue
 		}
 		if q, err = l.questionOf(ctx, l.call.Who, e); q.ID != "" || err != nil {
-			q.At, q.Site = entries[0].at, string(l.sites[e.about[0].node])
+			q.Site = string(l.sites[e.about[0].node])
 			return q, err
 		}
 	}
@@ -215,6 +217,9 @@ func (d *Desk) questionOf(ctx context.Context, who catalog.Principal, e *entry) 
 		all, all[0].Studies = all[:1], []string{e.item.StudyInstanceUID}
 	}
 	for _, whole := range all {
+		if whole.InQuestion {
+			q.rivals++
+		}
 		part := Description{Description: whole}
 		part.Studies, part.Exams = nil, nil
 		for i, uid := range whole.Studies {

@@ -43,6 +43,9 @@ func (w *world) downloadInAnEmergency(own, foreign *study) {
 	if a := w.ask(c.token, "GET /dicom-web/studies/"+foreign.uid, nil); !strings.Contains(a.text, foreign.items[0].token) {
 		fail(lost, "emergency access does not open %s: %d", foreign, a.code)
 	}
+	if a := w.ask(c.token, "POST /api/v1/sends", object{"studies": []string{own.uid, foreign.uid}, "to": "CLINIC"}); !strings.Contains(a.text, "one patient at a time") {
+		fail("somebody gets what is not for them", "a send of two patients in an emergency: %d %s", a.code, a.text)
+	}
 	all := "/batches/" + w.do(c.token, "POST /batches", object{"action": "download", "matches": object{}})["id"].(string)
 	got := w.ask(c.token, "GET /api/v1"+all+"/zip", nil).text + w.ask(c.token, "POST /api/v1/search/list/csv", object{}).text +
 		w.ask(c.token, "GET /api/v1"+w.newBatch(c.token, object{"action": "download"}, own.uid, foreign.uid)+"/zip", nil).text

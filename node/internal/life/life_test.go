@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -71,15 +70,10 @@ func play(t *testing.T, seed uint64, steps []step) *outcome {
 			}
 			w.end()
 			if seed == 1 {
+				w.useMobile()
 				w.noteDoors()
 			}
 		})
-		if o.failure != nil && os.Getenv("DBG") != "" { //DBG
-			for _, uid := range slices.Compact(studyUID.FindAllString(o.detail, 3)) { //DBG
-				c, _ := w.desk.Node().Catalog().Claim(w.ctx, uid)                                                                                                                                                            //DBG
-				w.tell("DBG %s doubt=%v/%v at=%v moved=%v named=%v own=%v patient=%v filed=%v date=%v", uid, c.Doubt.Kind, c.Doubt.Of, c.Doubt.At.Format("15:04:05"), c.Moved(), c.Named, c.Own, c.Patient, c.Filed, c.Date) //DBG
-			} //DBG
-		} //DBG
 		o.story, o.seen = w.story, w.seen
 		must(0, w.ring.WriteLog(&o.log))
 	})

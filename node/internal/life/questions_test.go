@@ -237,3 +237,16 @@ func (w *world) giveIssuer() *study {
 	}
 	return s
 }
+
+// useMobile ends a story with an act that few stories reach by chance.
+func (w *world) useMobile() {
+	p := w.newPerson()
+	for ; p.home.issuer != hospitals[0]; p = w.newPerson() {
+	}
+	s := w.newStudy(p, p.newChart(p.home.id, ""))
+	w.store(w.newItem(s), s.said, s.typed)
+	w.settle(w.desk)
+	w.giveIssuer()
+	w.seen["give an issuer"] = true
+	w.eventually(w.checkIDs)
+}
