@@ -70,7 +70,7 @@ func TestAStudyKeepsWhatItsRingKnows(t *testing.T) {
 // arrivalOf returns when the one study of a Patient ID arrived.
 func (c *clinic) arrivalOf(id string) time.Time {
 	c.t.Helper()
-	response, err := http.Post("http://"+c.node.HTTP+"/api/v1/search/list", "application/json", strings.NewReader(`{"id":"`+id+`"}`))
+	response, err := http.Post("http://"+c.node.HTTP+"/api/v1/search/list", "application/json", strings.NewReader(`{"limit":5,"patient_id":"`+id+`"}`))
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -133,7 +133,7 @@ func TestAListOfDuplicatesReadsNoDecidedPairs(t *testing.T) {
 	rowsWith := func(pairs int) int64 {
 		for n := c.studies; n < 2*pairs; n += 2 {
 			name := fmt.Sprintf("Nord%c%c^Nina", 'a'+n%26, 'a'+n/26)
-			born := time.Date(1900+n, 4, 5+3*n, 0, 0, 0, 0, time.UTC).Format("20060102")
+			born := time.Date(1930+n, 4, 5+3*n, 0, 0, 0, 0, time.UTC).Format("20060102")
 			c.store(n, name, born)
 			c.store(n+1, name, born)
 			if c.must(nil, c.s.Check(ctx)); n > 0 {

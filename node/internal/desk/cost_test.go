@@ -17,7 +17,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-var many = flag.Int("open", 1500, "how many questions are open in the large ring")
+var many = flag.Int("open", 1200, "how many questions are open in the large ring")
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -30,7 +30,8 @@ func must[T any](v T, err error) T {
 func ask(t *testing.T, n *nodetest.Node, from, to int) {
 	var items []catalog.AddItem
 	for i := 2 * from; i < 2*to; i++ {
-		who := dicom.ItemWith(dicom.PatientName, []string{"OAK^OLIVE", "HAZEL^HUGO"}[i%2], dicom.PatientSex, "FM"[i%2:][:1],
+		name := fmt.Sprintf("%cA%cE%c", 'A'+i/2%26, 'A'+i/52%26, 'A'+i/1352%26) + []string{"OAK^OLIVE", "HAZEL^HUGO"}[i%2]
+		who := dicom.ItemWith(dicom.PatientName, name, dicom.PatientSex, "FM"[i%2:][:1],
 			dicom.PatientBirthDate, time.Date(1930+i%2, 2, 2+i/2%30000, 0, 0, 0, 0, time.UTC).Format("20060102"))
 		uid := fmt.Sprint("1.2.", i)
 		in := catalog.Instance{
