@@ -273,7 +273,7 @@ func (r *linkRing) testDuplicates(t *testing.T) {
 	}
 	r.store(t, "D1^^^N", "Müller^Anna^Maria", "19800102", "F")
 	r.store(t, "D7^^^S", "Müller^Anna", "19650607", "F")
-	r.store(t, "D8^^^S", "Müller^Anna", "19800102", "M")
+	r.store(t, "D8^^^S", "Müller^Anna", "19500304", "F")
 	r.wantDoubts(t, "D")
 	r.store(t, "D2^^^S", "MULLER^ANNA", "19800102", "F")
 	id := r.wantDoubts(t, "D", "duplicate D1 D2")[0]
@@ -285,16 +285,16 @@ func (r *linkRing) testDuplicates(t *testing.T) {
 	r.wantDoubts(t, "D")
 	r.wantLinked(t, "D3^^^W", "D3^^^W")
 
-	correct := func(sex string) {
+	correct := func(born string) {
 		t.Helper()
-		req := admin.CorrectionRequest{Kind: "patient correct", Patient: "D8^^^S", Values: map[string]string{"PatientSex": sex}, Why: "typo"}
+		req := admin.CorrectionRequest{Kind: "patient correct", Patient: "D8^^^S", Values: map[string]string{"PatientBirthDate": born}, Why: "typo"}
 		if _, err := r.client.Correct(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
 	}
-	correct("F")
+	correct("19800102")
 	r.wantDoubts(t, "D", "duplicate D1 D8", "duplicate D8 D3")
-	correct("M")
+	correct("19500304")
 	r.wantDoubts(t, "D")
 }
 

@@ -155,6 +155,22 @@ func (f *finder) isOpen(ctx context.Context, pair [2]catalog.PatientKey) (bool, 
 			}
 		}
 	}
+	return f.isFirstOfGroups(ctx, pair, one.members, other.members)
+}
+
+// isFirstOfGroups reports whether no earlier proposal would join the same two groups. One question is enough.
+func (f *finder) isFirstOfGroups(ctx context.Context, pair [2]catalog.PatientKey, one, other []catalog.PatientKey) (bool, error) {
+	if len(one) > len(other) {
+		one, other = other, one
+	}
+	for i := 0; i < len(one) && len(other) > 1; i++ {
+		list, err := f.proposalsFor(ctx, one[i])
+		if err != nil || slices.ContainsFunc(list, func(p proposal) bool {
+			return (slices.Contains(other, p.patients[0]) || slices.Contains(other, p.patients[1])) && slices.CompareFunc(p.patients[:], pair[:], compare) < 0
+		}) {
+			return false, err
+		}
+	}
 	return true, nil
 }
 

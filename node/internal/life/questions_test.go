@@ -163,8 +163,9 @@ func (w *world) duplicates() (list []*chart) {
 
 // proposal returns the question that would join an ID with its person's first one, or nil.
 func (w *world) proposal(open []question, c *chart) *question {
+	isHome := func(other *chart) bool { return other == c.person.home || other != c && other.linked == c.person.home }
 	for _, q := range open {
-		if charts := w.charts(q); q.Kind == "duplicate" && slices.Contains(charts, c) && slices.Contains(charts, c.person.home) {
+		if charts := w.charts(q); q.Kind == "duplicate" && slices.Contains(charts, c) && slices.ContainsFunc(charts, isHome) {
 			return &q
 		}
 	}
