@@ -58,8 +58,12 @@ func (c criteria) admitsTraits(traits catalog.Traits) bool {
 	for _, param := range nameParams {
 		for modifier, test := range stringTests {
 			if !c.holds(param+modifier, func(t token) bool {
+				parts := nameParts(traits.Name, param)
+				if modifier != ":exact" { // the words may lie in different parts and groups
+					parts = []string{strings.Join(parts, " ")}
+				}
 				matches := func(part string) bool { return test(part, t.value) }
-				return fold(t.value) != "" && slices.ContainsFunc(nameParts(traits.Name, param), matches)
+				return fold(t.value) != "" && slices.ContainsFunc(parts, matches)
 			}) {
 				return false
 			}
