@@ -33,6 +33,9 @@ func (c patientListCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 	if err != nil {
 		return err
 	}
+	if list.Similar {
+		defer g.note(similarNote)
+	}
 	if list.More {
 		defer g.noteCut(c.Limit)
 	}

@@ -45,13 +45,20 @@ func (f patientFilterFlags) filter() admin.PatientFilter {
 	return admin.PatientFilter{Patient: f.Patient, Name: f.Name, Text: f.Search, Limit: f.Limit}
 }
 
-// noteCut says that the limit cut a list. With --json the note goes to standard error.
+const similarNote = "Nothing matches exactly. These are only similar; check the patient before you go on."
+
+// noteCut says that the limit cut a list.
 func (g *Globals) noteCut(limit int) {
+	g.note(fmt.Sprintf("The list stops at %d, but more match. Add a filter or raise --limit.", limit))
+}
+
+// note prints a remark on a list. With --json it goes to standard error.
+func (g *Globals) note(text string) {
 	w := g.stdout
 	if g.JSON {
 		w = g.stderr
 	}
-	fmt.Fprintf(w, "The list stops at %d, but more match. Add a filter or raise --limit.\n", limit)
+	fmt.Fprintln(w, text)
 }
 
 type studyListCmd struct {
@@ -72,6 +79,9 @@ func (c studyListCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 	}
 	if err != nil {
 		return err
+	}
+	if list.Similar {
+		defer g.note(similarNote)
 	}
 	if list.More {
 		defer g.noteCut(c.Limit)

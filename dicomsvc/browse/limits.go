@@ -33,4 +33,9 @@ const (
 	absentMax = 2000
 	// soundsMax is the most studies that are offered because the patient's name sounds alike.
 	soundsMax = 500
+	// admittedMax is the most patients of ADT that a search reads at one place of their index.
+	admittedMax = 2000
+	// A search of that index adds up to zerosMax zeros to an ID, and tries a gap in the first
+	// joinedRunesMax letters of a name.
+	zerosMax, joinedRunesMax = 16, 16
 )

@@ -77,7 +77,7 @@ type Config struct {
 	// RowsMax is the most matches that a request keeps in memory while the index is not built.
 	// Zero selects the default.
 	RowsMax int
-	// Ring is needed only by Lister.Labels.
+	// Ring is needed only by Lister.Labels and Lister.Admitted.
 	Ring *cluster.View
 }
 

@@ -150,7 +150,7 @@ func parseFilter(q *Request) (f filter, err error) {
 		}
 	}
 	if id, issuers, ok := parse.Identifier(q.Text); ok && len(issuers) > 0 && strings.Contains(id+issuers[0], " ") {
-		f.patient = &term{folded: studyindex.Fold(id), isPatient: true, issuers: issuers}
+		f.patient = &term{raw: id, folded: studyindex.Fold(id), isPatient: true, issuers: issuers}
 	}
 	if q.Date != "" {
 		dates, err := parse.DateRange(q.Date)

@@ -62,6 +62,8 @@ type StudyList struct {
 	Studies []StudyLine `json:"studies"`
 	// More is set when further studies match.
 	More bool `json:"more"`
+	// Similar is set if nothing matched the Text as typed; see browse.Page.
+	Similar bool `json:"similar,omitempty"`
 }
 
 // PatientList holds the patients who match a filter, in order of their names.
@@ -69,6 +71,8 @@ type PatientList struct {
 	Patients []curate.PatientSummary `json:"patients"`
 	// More is set when further patients match.
 	More bool `json:"more"`
+	// Similar is set if nothing matched the Text as typed; see browse.Page.
+	Similar bool `json:"similar,omitempty"`
 }
 
 func (h *studyAPI) list(c call) ([]StudyLine, error) {
@@ -235,10 +239,12 @@ type namePattern struct {
 // namePatterns returns the keys to try in turn for a typed name. The second matches inside words.
 func namePatterns(name string) []namePattern {
 	words := strings.FieldsFunc(name, func(r rune) bool { return r == ' ' || r == ',' || r == '^' })
+	// A star after a word adds nothing, because each word may be a beginning.
+	isPattern := func(word string) bool { return strings.ContainsAny(word[:1]+strings.TrimRight(word, "*"), `*?=\`) }
 	switch {
 	case len(words) == 0:
 		return []namePattern{{name, catalog.NamesByPrefix}}
-	case strings.ContainsAny(name, `*?=\`):
+	case slices.ContainsFunc(words, isPattern):
 		return []namePattern{{name, catalog.NamesByPrefix}, {"*" + strings.Join(words, "* *") + "*", catalog.NamesByPrefix}}
 	}
 	return []namePattern{{name, catalog.NamesAsTyped}, {name, catalog.NamesAsTyped | catalog.NamesInWords}}

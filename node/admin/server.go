@@ -137,7 +137,7 @@ func New(cfg Config) *Server {
 		safe:   &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller, duties: cfg.Duties},
 		study: &studyAPI{
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
-			sealer: cfg.Sealer, warmer: cfg.Warmer, lister: cfg.Transfer.Lister, guard: cfg.Guard, ring: cfg.Ring, issuers: cfg.issuers,
+			sealer: cfg.Sealer, warmer: cfg.Warmer, lister: cfg.Transfer.Lister,
 		},
 		browse: newBrowseAPI(cfg),
 		fix:    &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},

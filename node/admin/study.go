@@ -6,7 +6,6 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/browse"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/seal"
 	"osteon/node/health"
@@ -16,11 +15,7 @@ import (
 
 // studyAPI finds, shows and verifies studies.
 type studyAPI struct {
-	lister *browse.Lister
-	guard  *access.Guard
-	ring   *cluster.View
-	// issuers returns those that the ring knows of.
-	issuers func() []string
+	lister  *browse.Lister
 	member  *member.Member
 	cat     *catalog.Catalog
 	health  *health.Reporter

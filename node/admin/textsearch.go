@@ -10,7 +10,6 @@ import (
 	"osteon/dicomsvc/browse"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/parse"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -22,9 +21,9 @@ import (
 const listedMax = 10 * browse.PageMax
 
 // listed calls visit with the matches of a filter that has a Text, until it returns false.
-func (h *studyAPI) listed(c call, f StudyFilter, size int, visit func(browse.Study) bool) (more bool, _ error) {
+func (h *studyAPI) listed(c call, f StudyFilter, size int, visit func(browse.Study) bool) (more, similar bool, _ error) {
 	if f.Limit < 1 || f.Limit > studiesMax || c.query.Has(pageSizeParameter) || c.query.Has(pageTokenParameter) {
-		return false, fmt.Errorf("%w: a search for a text has no pages; give a limit from 1 to %d", config.ErrUsage, studiesMax)
+		return false, false, fmt.Errorf("%w: a search for a text has no pages; give a limit from 1 to %d", config.ErrUsage, studiesMax)
 	}
 	q := browse.Request{
 		Text: f.Text, Name: f.Name, ID: f.Patient, Accession: f.Accession, Date: f.Date, Modality: f.Modality, Description: f.Description,
@@ -37,20 +36,20 @@ func (h *studyAPI) listed(c call, f StudyFilter, size int, visit func(browse.Stu
 		page, err := h.lister.List(c.ctx, c.by, q)
 		for _, study := range page.Studies {
 			if !visit(study) {
-				return true, nil
+				return true, page.Similar, nil
 			}
 		}
-		if err != nil || len(page.Studies) < q.Limit {
-			return page.Partial, err
+		if similar = similar || page.Similar; err != nil || len(page.Studies) < q.Limit {
+			return page.Partial, similar, err
 		}
 	}
-	return true, nil
+	return true, similar, nil
 }
 
 func (h *studyAPI) studiesByText(c call, f StudyFilter) (list StudyList, err error) {
 	var uids []string
 	list.Studies = []StudyLine{}
-	list.More, err = h.listed(c, f, f.Limit+1, func(s browse.Study) bool {
+	list.More, list.Similar, err = h.listed(c, f, f.Limit+1, func(s browse.Study) bool {
 		uids = append(uids, s.UID)
 		return len(uids) <= f.Limit
 	})
@@ -80,14 +79,21 @@ func (h *studyAPI) patientsByText(c call, f PatientFilter) (list PatientList, er
 		}
 		return hasRoom
 	}
-	list.More, err = h.listed(c, StudyFilter{PatientFilter: f}, 10*f.Limit, func(s browse.Study) bool {
+	list.More, list.Similar, err = h.listed(c, StudyFilter{PatientFilter: f}, 10*f.Limit, func(s browse.Study) bool {
 		// A study in question may be a stranger's, whose name must not lead to this patient.
 		return s.Doubted && !strings.Contains(f.Text, s.PatientID) || add(curate.PatientSummary{ID: s.PatientID, Issuer: s.Issuer, Name: s.PatientName, BirthDate: s.BirthDate, Sex: s.Sex})
 	})
-	if err == nil && !list.More && f.Name+f.Patient == "" && h.guard.PermitsAll(c.by, access.Query) {
-		var admitted []adt.Record
-		admitted, err = adt.Find(c.ctx, h.ring, f.Text, h.issuers())
-		for _, r := range admitted {
+	var admitted browse.Admissions
+	if err == nil && (!list.More || list.Similar) && f.Name+f.Patient == "" {
+		admitted, err = h.lister.Admitted(c.ctx, c.by, f.Text, f.Limit+1)
+	}
+	// Similar patients appear only if nobody matches exactly.
+	if len(list.Patients) == 0 || list.Similar && !admitted.Similar && len(admitted.Patients) > 0 {
+		list.Patients, list.Similar, list.More = list.Patients[:0], admitted.Similar, list.More && !list.Similar
+		clear(seen)
+	}
+	if list.More = list.More || admitted.Partial; list.Similar == admitted.Similar {
+		for _, r := range admitted.Patients {
 			v := r.Values
 			if !add(curate.PatientSummary{ID: r.Key.ID, Issuer: r.Key.Issuer, Name: v[dicom.PatientName], BirthDate: v[dicom.PatientBirthDate], Sex: v[dicom.PatientSex]}) {
 				list.More = true
@@ -110,16 +116,4 @@ func (h *studyAPI) patientsByText(c call, f PatientFilter) (list PatientList, er
 		return cmp.Compare(dicom.FoldName(a.Name), dicom.FoldName(b.Name))
 	})
 	return list, err
-}
-
-// issuers returns none, the ring's own, and those of the HL7 senders.
-func (cfg Config) issuers() []string {
-	list := []string{"", cfg.Issuer}
-	if cfg.HL7.Senders != nil {
-		for _, s := range cfg.HL7.Senders.All() {
-			list = append(list, s.Issuer)
-		}
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
 }

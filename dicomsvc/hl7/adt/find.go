@@ -2,60 +2,68 @@ package adt
 
 import (
 	"context"
-	"errors"
-	"slices"
-	"strings"
+	"iter"
 
 	"osteon/dicomsvc/cluster"
-	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/internal/birthterm"
-	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
-	"osteon/raft/studyindex"
 )
 
-// candidatesMax bounds the patients that Find reads for one word.
-const candidatesMax = 2000
+// Starts say where in the index of patients to look.
+type Starts struct {
+	// IDs begin patient IDs. Names begin names or birth dates, as the start of Namesakes does.
+	IDs, Names []string
+}
 
-// withoutDigraphs turns Mueller into the spelling under which Müller is indexed.
-var withoutDigraphs = strings.NewReplacer("ae", "a", "oe", "o", "ue", "u", "aa", "a")
+// Candidates calls visit with patients whom ADT has named, until it returns false. A patient can
+// come more than once. If the ring has up to most patients, all are visited, and otherwise up to
+// most for each start. isCut is set if that left out a patient with one of the starts.
+func Candidates(ctx context.Context, ring *cluster.View, at Starts, most int, visit func(Record) bool) (isCut bool, _ error) {
+	records := ring.Records()
+	count, err := records.Reader().CountWork(ctx, catalog.WorkIdentity, "", most+1)
+	if err != nil {
+		return false, err
+	}
+	lists := []iter.Seq2[*record, error]{table.Scan(ctx, records.Reader(), "", "")}
+	if count > most && records.Indexed(catalog.WorkIdentity) {
+		lists = lists[:0]
+		for _, start := range at.IDs {
+			lists = append(lists, table.FindID(ctx, records, start))
+		}
+		for _, start := range append(at.Names, anyName) {
+			lists = append(lists, table.Find(ctx, records, nameTerm(start), nameTerm(start)+"\xff"))
+		}
+	}
+	left := readsMax
+	for _, list := range lists {
+		if left--; left <= 0 {
+			return true, nil
+		}
+		read := 0
+		for r, err := range list {
+			if read++; err == nil && read > most {
+				isCut = true
+				break
+			}
+			var now Record
+			if err == nil {
+				now, err = Current(ctx, records.Reader(), r.patient())
+			}
+			if err != nil || len(now.Values) > 0 && !visit(now) {
+				return isCut, err
+			}
+		}
+		left -= read
+	}
+	return isCut, nil
+}
 
-// Find returns the patients whom ADT has named, and who match each word of a typed text by their name, birth
-// date or whole ID. One of the words must be that date, that ID, or begin the family name. issuers are those
-// under which to look for an ID. Find checks no permission.
-func Find(ctx context.Context, ring *cluster.View, text string, issuers []string) (found []Record, err error) {
-	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || r == ',' })
-	if id, typed, ok := parse.Identifier(text); ok && len(typed) > 0 {
-		words, issuers = []string{id}, typed
-	} else if len(parse.Days(text)) > 0 {
-		words = []string{text}
+// WithID returns the patients of all issuers who have an ID, and of whom ADT has said something.
+func WithID(ctx context.Context, ring *cluster.View, id string) (patients []catalog.PatientKey, _ error) {
+	for r, err := range table.FindID(ctx, ring.Records(), id+`\`) {
+		if err != nil {
+			return nil, err
+		}
+		patients = append(patients, r.patient())
 	}
-	var keys []catalog.PatientKey
-	for _, word := range words[:min(len(words), 8)] {
-		for _, issuer := range issuers {
-			keys = append(keys, catalog.PatientKey{ID: word, Issuer: issuer})
-		}
-		folded := catalog.FoldedNames(word)[0]
-		starts := slices.Compact([]string{folded, withoutDigraphs.Replace(folded)})
-		for _, day := range parse.Days(word) {
-			starts = append(starts, birthterm.Of(day)...)
-		}
-		for _, start := range starts {
-			some, _, failed := Namesakes(ctx, ring, start, candidatesMax)
-			keys, err = append(keys, some...), errors.Join(err, failed)
-		}
-	}
-	seen := map[catalog.PatientKey]bool{}
-	for _, key := range keys {
-		r, failed := Current(ctx, ring.Records().Reader(), key)
-		name := studyindex.Searchable(r.Values[dicom.PatientName])
-		differs := func(word string) bool {
-			return word != key.ID && !slices.Contains(parse.Days(word), r.Values[dicom.PatientBirthDate]) &&
-				!studyindex.AllInName(studyindex.TypedName(word), name, false)
-		}
-		if err = errors.Join(err, failed); name != "" && !seen[r.Key] && !slices.ContainsFunc(words, differs) {
-			found, seen[r.Key] = append(found, r), true
-		}
-	}
-	return found, err
+	return patients, nil
 }

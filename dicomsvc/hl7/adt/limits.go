@@ -14,6 +14,8 @@ const (
 	// nameTermsMax and nameTermBytesMax bound the indexed names of one patient.
 	nameTermsMax     = 64
 	nameTermBytesMax = 128
+	// readsMax is the number of look-ups and records after which Candidates tries no further start.
+	readsMax = 10_000
 
 	// watchEvery is how often a node looks whether it has taken over the feed, if nothing changes.
 	watchEvery = 5 * time.Second

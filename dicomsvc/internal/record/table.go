@@ -85,8 +85,18 @@ func (t Table[T]) First(ctx context.Context, c *catalog.Reader, low, high string
 
 // Find yields the values that have one of Envelope.Terms from low to high, in the order of the terms.
 func (t Table[T]) Find(ctx context.Context, s *Store, low, high string) iter.Seq2[T, error] {
+	return t.within(ctx, s, span{tagOf(tagTerm, low), tagOf(tagTerm, high)})
+}
+
+// FindID yields the values with one of Envelope.Patients that has some start. A patient is written
+// as the ID, a backslash and the issuer.
+func (t Table[T]) FindID(ctx context.Context, s *Store, start string) iter.Seq2[T, error] {
+	return t.within(ctx, s, span{tagPatient + start, tagPatient + start + afterAll})
+}
+
+func (t Table[T]) within(ctx context.Context, s *Store, tags span) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for w, err := range s.find(ctx, t.kind, span{tagOf(tagTerm, low), tagOf(tagTerm, high)}) {
+		for w, err := range s.find(ctx, t.kind, tags) {
 			if !yield(t.decode(w.WorkRecord, err)) {
 				return
 			}

@@ -74,7 +74,10 @@ test("a curator merges two patients after a preview, and undoes the merge", asyn
   const page = await open(t, "carol", "/patient?id=TEMP1&issuer=NORTH");
   const owner = () => found(page, `studies?StudyInstanceUID=${unknown.uid}`, "00100020");
   await click(page, "Merge…");
+  await page.getByLabel("Patient to keep").fill("ichard");
+  await page.getByText("Nothing matches exactly").waitFor();
   await page.getByLabel("Patient to keep").fill("4711");
+  await page.getByText("Nothing matches exactly").waitFor({ state: "detached" });
   await page.getByRole("radio", { name: "Roe, Richard" }).waitFor();
   await click(page, "Preview");
   await page.getByText("choose one of the matches").waitFor();

@@ -5,14 +5,14 @@ import { h, newID } from "../../lib/dom.js";
 import { choice, field, group, input, select } from "../../lib/form.js";
 import { count, dicomDate } from "../../lib/format.js";
 import { load } from "../../lib/load.js";
-import { note } from "../../lib/ui.js";
+import { banner, note } from "../../lib/ui.js";
 import { idRefusal, isoDate, nameOf, patientKey, patientLabel, sexOf, studyLabel } from "./shared.js";
 
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {Fetching} from "../../lib/load.js" */
 /** @import {PatientTarget, StudyTarget} from "../curation.js" */
 
-/** @typedef {{value: string, label: string, detail: string, disabled?: boolean}} Found */
+/** @typedef {{value: string, label: string, detail: string, disabled?: boolean, similar?: boolean}} Found */
 /** @typedef {{element: HTMLElement, chosen: () => string}} Picker */
 
 const matchesMax = 6;
@@ -32,6 +32,8 @@ function picker(label, placeholder, search, value) {
     const found = [...new Map(all.map((item) => [item.value, item])).values()];
     if (found.length === 0) return note(box.value.trim() ? "Nothing matches. Check the spelling." : "Type to search.");
     return [
+      found.some(({ similar }) => similar) && banner("warn", "Nothing matches exactly",
+        h("p", null, "These have a similar name or number. Check the patient before you go on.")),
       h("div", { class: "stack tight", role: "radiogroup", "aria-label": "Matches" }, found.slice(0, matchesMax)
         .map(({ label, value, detail, disabled }) =>
           choice(label, input({ type: "radio", name, value, disabled }), detail))),
@@ -70,14 +72,15 @@ export function patientPicker(label, except, likely) {
     const found = text ? await post("/api/v1/search/patients", { text, limit: matchesMax + 2 }, options) : null;
     const others = (found?.patients ?? [])
       .filter(({ id, issuer }) => id && (id !== except.patientID || (issuer ?? "") !== (except.issuer ?? "")));
+    const similar = found?.similar;
     return others.map((patient) => {
       const refusal = idRefusal(patient.id);
       // Its key could equal that of another match, and hide that match.
-      if (refusal) return { value: refusal, label: nameOf(patient.name), detail: refusal, disabled: true };
+      if (refusal) return { value: refusal, label: nameOf(patient.name), detail: refusal, disabled: true, similar };
       const value = patientKey(patient.id, patient.issuer);
       const born = patient.birth_date && `born ${dicomDate(patient.birth_date)}`;
       const detail = [patientLabel(value), born, sexOf(patient.sex), count(patient.studies, "study")];
-      return { value, label: nameOf(patient.name), detail: detail.filter(Boolean).join(" · ") };
+      return { value, label: nameOf(patient.name), detail: detail.filter(Boolean).join(" · "), similar };
     });
   }, proposal);
 }
@@ -96,6 +99,7 @@ export function studyPicker(label, near) {
       post("/api/v1/search/studies", { ...filter, limit: matchesMax + 2 }, options)));
     const lines = answers.flatMap((answer) => answer.studies ?? []);
     return lines.filter(({ study }) => study !== near?.study).map((line) => ({
+      similar: answers.some((answer) => answer.similar),
       value: line.study,
       label: studyLabel(line),
       detail: [nameOf(line.patient_name), patientLabel(patientKey(line.patient_id, line.issuer)), line.accession]
