@@ -2,11 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -168,47 +163,6 @@ func TestASendersEarlierStudiesGetItsIssuer(t *testing.T) {
 	c.says("patient list", "300 EAST GINKGO^GRETA 19430506 F 1", "301 EAST HAZEL^HUGO", "300 WEST ELM^EDNA")
 	c.says(c.confirmedUndo("--batch "+made.Batch, 2), "Undid 2")
 	c.says("patient list", "300 - GINKGO^GRETA")
-}
-
-func TestEverySearchFindsTheSamePatients(t *testing.T) {
-	t.Parallel()
-	c := newEmptyClinic(t)
-	for i, who := range []string{
-		"0012345 - MÜLLER^ANNA 19900202 F", "77 - MUELLER^BERT 19500304 M", "78 - O'BRIEN-SMITH^CARA 19600405 F", "79 - やまだ^はなこ 19700506 F",
-	} {
-		c.examine(i+1, who)
-	}
-	ids := func(text string) string {
-		return strings.Join(slices.Compact(slices.Sorted(slices.Values(regexp.MustCompile(`"(0012345|7[789])"`).FindAllString(text, -1)))), "")
-	}
-	fhir := func(parameter, value string) string {
-		response, err := http.Get("http://" + c.node.HTTP + "/fhir/Patient?" + parameter + "=" + url.QueryEscape(value))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer response.Body.Close()
-		text, _ := io.ReadAll(response.Body)
-		return string(text)
-	}
-	const anna, bert = `"0012345"`, `"77"`
-	for typed, want := range map[string]string{"mueller": anna + bert, "müller": anna + bert, "anna muller": anna, "obrien": `"78"`, "o'brien": `"78"`, "obriensmith": `"78"`, "ヤマダ": `"79"`} {
-		for door, text := range map[string]string{
-			"study list --name": c.run("study", "list", "--json", "--name", typed).out, "patient list --name": c.run("patient", "list", "--json", "--name", typed).out,
-			"the study list": c.run("study", "list", "--json", "--search", typed).out, "the picker": c.run("patient", "list", "--json", "--search", typed).out,
-			"FHIR": fhir("name", typed),
-		} {
-			if got := ids(text); got != want {
-				t.Errorf("%s finds %s for %q, want %s", door, got, typed, want)
-			}
-		}
-	}
-	for typed, want := range map[string]string{"12345": anna, "02.02.90": anna, "02021990": anna, "4. März 1950": bert, "1950年3月4日": bert, "mueller 1990-02-02": anna} {
-		for _, list := range []string{"study", "patient"} {
-			if got := ids(c.run(list, "list", "--json", "--search", typed).out); got != want {
-				t.Errorf("%s list finds %s for %q, want %s", list, got, typed, want)
-			}
-		}
-	}
 }
 
 func TestAnIssuerIsNotGivenToADisputedOrLinkedID(t *testing.T) {

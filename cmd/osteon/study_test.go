@@ -36,9 +36,13 @@ type clinic struct {
 
 func newEmptyClinic(t *testing.T) *clinic {
 	t.Helper()
-	s := newServed(t, t.TempDir(), "a1", "a")
+	return startClinic(t, newServed(t, t.TempDir(), "a1", "a"))
+}
+
+func startClinic(t *testing.T, s *served) *clinic {
+	t.Helper()
 	c := &clinic{t: t, dir: s.Dir, node: &s.testNode}
-	cfg, err := (&Globals{Dir: s.Dir}).loadValid(listenFlags{DIMSE: s.DIMSE, HTTP: s.HTTP, Link: s.Link})
+	cfg, err := (&Globals{Dir: s.Dir}).loadValid(listenFlags{DIMSE: s.DIMSE, HTTP: s.HTTP, HL7: s.HL7, Link: s.Link})
 	if err != nil {
 		t.Fatal(err)
 	}

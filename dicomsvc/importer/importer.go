@@ -17,6 +17,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/importer/media"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
@@ -32,6 +33,8 @@ type Config struct {
 	Query    *query.Service
 	Workflow *workflow.Service
 	Put      func(context.Context, ingest.PutRequest) (ingest.PutResult, error)
+	// Ring is optional. Without it, a bare ID finds a patient of ADT only under Issuer.
+	Ring *cluster.View
 	// Issuer is the issuer of the patient IDs in files that name none.
 	Issuer string
 	// Dir is a directory of FS for encrypted temporary files. New removes it with its content.

@@ -230,8 +230,8 @@ func (s *Service) findOrder(ctx context.Context, p catalog.Principal, a Address)
 	return found[0], nil
 }
 
-// findPatient looks among the patients with studies and those with orders. A bare ID must be unique
-// among both.
+// findPatient looks among the patients with studies, those with orders and those whom ADT has
+// named. A bare ID must be unique among all.
 func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Address) (*dicom.Dataset, error) {
 	found, err := s.search(ctx, p, catalog.LevelPatient, dicom.PatientID, a.Patient.ID)
 	if err == nil && s.cfg.Guard.Permits(p, access.Worklist) {
@@ -246,8 +246,8 @@ func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Addres
 		}
 	}
 	found = slices.DeleteFunc(found, func(d *dicom.Dataset) bool { return !a.names(patientOf(d)) })
-	if len(found) == 0 && err == nil && s.cfg.Guard.PermitsAll(p, access.Query) {
-		found, err = s.admitted(ctx, a)
+	if err == nil && s.cfg.Guard.PermitsAll(p, access.Query) {
+		found, err = s.admitted(ctx, a, found)
 	}
 	if err != nil {
 		return nil, err
@@ -266,19 +266,26 @@ func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Addres
 	return s.undoubted(ctx, p, found)
 }
 
-// admitted returns the patient of an address, if ADT messages have named them.
-func (s *Service) admitted(ctx context.Context, a Address) ([]*dicom.Dataset, error) {
-	key := a.Patient
-	if !a.NoIssuer {
-		key.Issuer = cmp.Or(key.Issuer, s.cfg.Issuer)
+// admitted adds to found the other patients of an address whom ADT messages have named.
+func (s *Service) admitted(ctx context.Context, a Address, found []*dicom.Dataset) (_ []*dicom.Dataset, err error) {
+	keys := []catalog.PatientKey{a.Patient}
+	switch {
+	case a.NoIssuer || a.Patient.Issuer != "":
+	case s.cfg.Ring == nil:
+		keys[0].Issuer = s.cfg.Issuer
+	default:
+		keys, err = adt.WithID(ctx, s.cfg.Ring, a.Patient.ID)
 	}
-	r, err := adt.Current(ctx, s.cfg.Catalog.Reader, key)
-	if r.Key != key || r.Values[dicom.PatientName] == "" || err != nil {
-		return nil, err
+	for _, key := range keys {
+		r, err := adt.Current(ctx, s.cfg.Catalog.Reader, key)
+		if err != nil {
+			return nil, err
+		}
+		isKnown := slices.ContainsFunc(found, func(d *dicom.Dataset) bool { return patientOf(d) == key })
+		if v := r.Values; r.Key == key && v[dicom.PatientName] != "" && !isKnown {
+			found = append(found, dicom.ItemWith(dicom.PatientID, key.ID, dicom.IssuerOfPatientID, key.Issuer,
+				dicom.PatientName, v[dicom.PatientName], dicom.PatientBirthDate, v[dicom.PatientBirthDate], dicom.PatientSex, v[dicom.PatientSex]))
+		}
 	}
-	d := dicom.ItemWith(dicom.PatientID, key.ID, dicom.IssuerOfPatientID, key.Issuer)
-	for _, tag := range identityTags {
-		d.SetStrings(tag, r.Values[tag])
-	}
-	return []*dicom.Dataset{d}, nil
+	return found, err
 }
