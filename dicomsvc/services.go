@@ -38,5 +38,5 @@ func (a *Archive) fetcherConfig() exchange.FetcherConfig {
 
 // GiverOf returns what describes the studies of an archive to another ring.
 func GiverOf(a *Archive) handover.Giver {
-	return handover.Giver{Catalog: a.catalog, Guard: a.guard, Identities: a.identities}
+	return handover.Giver{Catalog: a.catalog, Guard: a.guard, Identities: a.identities, Finder: a.finder}
 }

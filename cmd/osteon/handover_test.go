@@ -3,6 +3,9 @@ package main
 import (
 	"encoding/json"
 	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,4 +85,134 @@ func (c *clinic) arrivalOf(id string) time.Time {
 		c.t.Fatalf("got %d: %+v, %v", response.StatusCode, page, err)
 	}
 	return page.Studies[0].Received
+}
+
+// twoRings returns a ring that copies from another, which it knows as OLD.
+func twoRings(t *testing.T, flags string) (buyer, old *clinic) {
+	buyer, old = newEmptyClinic(t), newEmptyClinic(t)
+	old.does("ae add OSTEON --alias OLD --from 127.0.0.1 --allow query,retrieve,links,quality " + flags)
+	buyer.does("ae add OLD --address " + old.node.DIMSE)
+	return buyer, old
+}
+
+// does runs commands that must succeed.
+func (c *clinic) does(commands ...string) {
+	c.t.Helper()
+	for _, command := range commands {
+		c.says(command, "")
+	}
+}
+
+// wantRows checks the rows of a report on OLD. Each is "kind,blocks,study" and a part of the cause.
+// The report may have no other row that blocks, apart from those about sealing.
+func (c *clinic) wantRows(rows ...[2]string) {
+	c.t.Helper()
+	file := filepath.Join(c.t.TempDir(), "rows.csv")
+	got := c.run("migrate", "report", "OLD", "--csv", file)
+	text, err := os.ReadFile(file)
+	if err != nil {
+		c.t.Fatal(err, got.err)
+	}
+	lines := strings.Split(string(text), "\r\n")
+	for _, row := range rows {
+		before := len(lines)
+		if lines = slices.DeleteFunc(lines, func(line string) bool {
+			return strings.HasPrefix(line, row[0]+",") && strings.Contains(line, row[1])
+		}); len(lines) == before {
+			c.t.Errorf("the report lacks %q:\n%s", row, text)
+		}
+	}
+	for _, line := range lines {
+		if strings.Contains(line, ",true,") && !strings.HasPrefix(line, "unsealed,") {
+			c.t.Errorf("the report blocks: %s", line)
+		}
+	}
+}
+
+func TestLaterRejectionsAndRestoresBlockTheReport(t *testing.T) {
+	t.Parallel()
+	buyer, old := twoRings(t, "")
+	old.examine(1, "1 WEST GINKGO^GRETA 19430506 F")
+	old.examine(2, "2 WEST HAZEL^HUGO 19800808 M")
+	old.examine(3, "3 WEST ELM^EDNA 19550607 F")
+	const second = "2.25.1000003.1.2"
+	image := examOf(t, 3, "3 WEST ELM^EDNA 19550607 F", dicom.SOPInstanceUID, second)
+	image.uid = second
+	(&testRing{t: t}).mustStore(old.node, image)
+	old.does("study reject 2.25.1000002 --for quality", "study reject 2.25.1000003 --for safety --instance "+second)
+	buyer.does("ae fetch OLD 2.25.1000001 2.25.1000002 2.25.1000003")
+	buyer.wantRows()
+
+	old.does("study reject 2.25.1000001 --for safety", "study restore 2.25.1000002", "study restore 2.25.1000003")
+	buyer.wantRows(
+		[2]string{"lacking,true,2.25.1000001", "osteon study reject"},
+		[2]string{"lacking,true,2.25.1000002", "osteon study restore"},
+		[2]string{"missing,true,2.25.1000003", "osteon study restore"},
+	)
+	buyer.does("study reject 2.25.1000001 --for safety", "study restore 2.25.1000002",
+		"study restore 2.25.1000003 --instance "+second, "ae fetch OLD 2.25.1000003")
+	buyer.wantRows()
+}
+
+func TestMergesComeAlongAndLaterUnlinksBlockTheReport(t *testing.T) {
+	t.Parallel()
+	buyer, old := twoRings(t, "")
+	for i, who := range []string{
+		"1 WEST GINKGO^GRETA 19430506 F", "2 EAST GINKGO^GRETA 19430506 F", "3 WEST ELM^EDNA 19550607 F",
+		"4 WEST ELM^EDNA 19550607 F", "5 WEST HAZEL^HUGO 19800808 M", "6 WEST HAZEL^HUGO 19800808 M",
+	} {
+		old.examine(i+1, who)
+	}
+	buyer.examine(20, "6 WEST LARCH^LENA 19610203 F")
+	old.does("patient link 1^^^WEST 2^^^EAST --reason one",
+		"patient merge 4^^^WEST 3^^^WEST --reason one", "patient merge 6^^^WEST 5^^^WEST --reason one")
+	const fetch = "ae fetch OLD 2.25.1000001 2.25.1000002 2.25.1000003 2.25.1000004 2.25.1000005 2.25.1000006"
+	buyer.does(fetch)
+	buyer.examine(21, "4 WEST ELM^EDNA 19550607 F")
+	buyer.says("patient list", "3 WEST ELM^EDNA 19550607 F 3", "6 WEST LARCH^LENA 19610203 F 1")
+	buyer.wantRows([2]string{"left,false,2.25.1000005", "former ID"})
+
+	old.does("patient unlink 1^^^WEST 2^^^EAST --reason two", "patient unmerge 4^^^WEST --reason two")
+	buyer.does(fetch)
+	refiled := [2]string{"differs,true,2.25.1000004", "other content"} // its file has the old ID again
+	buyer.wantRows(refiled,
+		[2]string{"patient,true,2.25.1000004", "osteon patient unmerge"},
+		[2]string{"patient,true,2.25.1000001", "osteon patient unlink"},
+		[2]string{"patient,true,2.25.1000002", "osteon patient unlink"},
+		[2]string{"patient,true,2.25.1000003", "osteon patient unmerge"},
+	)
+	buyer.does("patient unlink 1^^^WEST 2^^^EAST --reason two", "patient unmerge 4^^^WEST --reason two")
+	buyer.wantRows(refiled, [2]string{"patient,true,2.25.1000004", "osteon study move"})
+	buyer.does(fetch)
+	buyer.wantRows(refiled)
+}
+
+func TestALinkThatCameAlongJoinsNoOtherPerson(t *testing.T) {
+	t.Parallel()
+	buyer, old := twoRings(t, "")
+	old.examine(1, "1 WEST GINKGO^GRETA 19430506 F")
+	old.examine(2, "2 WEST ELM^EDNA 19550607 F")
+	old.does("patient link 1^^^WEST 71^^^EAST --reason one", "patient link 2^^^WEST 72^^^EAST --reason one")
+	buyer.examine(11, "71 EAST GINKGO - -")
+	buyer.does("ae fetch OLD 2.25.1000001 2.25.1000002")
+	buyer.says("patient show 2^^^WEST", "72 EAST")
+	buyer.examine(12, "72 EAST HAZEL^HUGO 19800808 M")
+	buyer.awaitQuestions(2, "--kind=two-patients")
+	for _, patient := range []string{"1^^^WEST", "2^^^WEST"} {
+		(&testRing{t: t}).eventually(patient+" has no link", func() bool {
+			return !strings.Contains(buyer.run("patient", "show", patient).out, "EAST")
+		})
+	}
+}
+
+func TestARingCountsOnlyHiddenStudiesWithinTheView(t *testing.T) {
+	t.Parallel()
+	buyer, old := twoRings(t, "--view IssuerOfPatientID=WEST")
+	old.examine(1, "1 WEST GINKGO^GRETA 19430506 F")
+	old.examine(2, "2 WEST ELM^EDNA 19550607 F")
+	old.examine(3, "3 EAST HAZEL^HUGO 19800808 M")
+	old.does("study hold 2.25.1000003 --reason lawsuit",
+		"study reject 2.25.1000002 --for safety", "study reject 2.25.1000003 --for safety")
+	buyer.does("ae fetch OLD 2.25.1000001")
+	buyer.wantRows([2]string{"left,false", "1 wholly rejected studies stay"})
 }

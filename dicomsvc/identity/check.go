@@ -297,8 +297,9 @@ func (s *Service) doubtRenamed(ctx context.Context, study string) error {
 	return errors.Join(err, s.propose(ctx, commands...))
 }
 
-// checkLinks cuts the links by which messages have joined a patient to another person, and asks. It
-// leaves alone what a curator has joined by a link or a merge, because that can be undone.
+// checkLinks cuts the links by which messages or other rings have joined a patient to another
+// person, and asks. It leaves alone what a curator has joined by a link or a merge, because that
+// can be undone.
 func (s *Service) checkLinks(ctx context.Context, key catalog.PatientKey) error {
 	g, err := s.groupOf(ctx, key)
 	if err != nil || len(g.members) < 2 {
@@ -315,13 +316,13 @@ func (s *Service) checkLinks(ctx context.Context, key catalog.PatientKey) error 
 			told = append(told, e)
 		}
 	}
-	vouched := reached(key, told, func(e edge) bool { return !e.byMessage() })
+	vouched := reached(key, told, func(e edge) bool { return !e.byMessage() && !e.isTaken() })
 	outside := func(e edge) bool { return !slices.Contains(vouched, e.to) }
 	for _, e := range told {
 		if !slices.Contains(vouched, e.from) || !outside(e) {
 			continue
 		}
-		d, found, err := s.strangers(ctx, g.members[:1], reached(e.to, told, outside), false)
+		d, found, err := s.strangers(ctx, g.members[:1], reached(e.to, told, outside), e.isTaken())
 		if found && err == nil {
 			if err = s.Raise(ctx, d); err == nil {
 				err = s.write(ctx, s.cfg.Ring.AsSystem(), Change{Why: "The link led to another person."}, e.Patients, true)
@@ -348,7 +349,7 @@ func reached(from catalog.PatientKey, edges []edge, follow func(edge) bool) []ca
 }
 
 // strangers returns the doubt about a patient of each list, if the two contradict each other. A shared
-// number merely implies a link, so it also needs two patients who are alike.
+// number or another ring merely implies a link, so it also needs two patients who are alike.
 func (s *Service) strangers(ctx context.Context, one, other []catalog.PatientKey, implied bool) (d Doubt, found bool, err error) {
 	known := map[catalog.PatientKey]catalog.Traits{}
 	for _, key := range slices.Concat(one, other) {
@@ -364,7 +365,7 @@ func (s *Service) strangers(ctx context.Context, one, other []catalog.PatientKey
 		if i := slices.IndexFunc(other, func(b catalog.PatientKey) bool {
 			return rule.Conflict(known[a], known[b]) || unproven && rule.Knows(known[a]) && rule.Knows(known[b])
 		}); i >= 0 {
-			why := fmt.Sprintf("Messages link %s and %s, who are known as different people. They are not linked.", text(a), text(other[i]))
+			why := fmt.Sprintf("A message or another ring links %s and %s, who are not known as one person. They are not linked.", text(a), text(other[i]))
 			return Doubt{Kind: TwoPatients, Patients: []catalog.PatientKey{a, other[i]}, Why: why}, true, nil
 		}
 	}

@@ -32,6 +32,25 @@ type link struct {
 // byMessage reports whether an HL7 message made the link. Its reason then names the message.
 func (l link) byMessage() bool { return strings.HasPrefix(l.Why, "HL7 ") }
 
+// LinkedIn returns the reason of a link that came along with a study from another ring.
+func LinkedIn(source string) string { return "Linked in " + source }
+
+// isTaken reports whether the link came from another ring, where its IDs may mean other people.
+func (l link) isTaken() bool { return l.By == "" && strings.HasPrefix(l.Why, LinkedIn("")) }
+
+// TakenLinks returns the patients to whom links from a source lead, as far as those links name one
+// of keys and no curator has confirmed them. It checks no permission.
+func (s *Service) TakenLinks(ctx context.Context, source string, keys []catalog.PatientKey) (others []catalog.PatientKey, _ error) {
+	g, err := s.groupOf(ctx, keys[0])
+	for _, e := range g.edges {
+		isNamed := slices.Contains(keys, e.Patients[0]) || slices.Contains(keys, e.Patients[1])
+		if isNamed && e.from == g.members[0] && !e.Removed && e.isTaken() && e.Why == LinkedIn(source) {
+			others = append(others, e.to)
+		}
+	}
+	return others, err
+}
+
 var linkTable = record.Register(record.Kind[link]{
 	Number: catalog.WorkLink, Name: "patient links",
 	Rules: record.Rules{

@@ -146,7 +146,8 @@ func (s *Service) link(ctx context.Context, by catalog.Principal, c Change) (Out
 		return Doubted, s.Raise(ctx, Doubt{Kind: TwoPatients, Patients: named, Why: why, Message: c.Message})
 	}
 	if !c.At.IsZero() {
-		if d, found, err := s.strangers(ctx, own.members, other.members, c.Implied); err != nil {
+		needsProof := c.Implied || link{By: by.Name, Why: c.Why}.isTaken()
+		if d, found, err := s.strangers(ctx, own.members, other.members, needsProof); err != nil {
 			return "", err
 		} else if d.Message = c.Message; found {
 			return Doubted, s.Raise(ctx, d)

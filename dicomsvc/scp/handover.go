@@ -11,18 +11,25 @@ import (
 
 // This file answers another ring that copies studies from this one.
 
+// hiddenPerAnswer keeps the UIDs in one answer to about 16 KiB.
+const hiddenPerAnswer = 250
+
 // describeRing answers the question about handover.WholeRing.
 func (s *Server) describeRing(ctx context.Context, c *caller, yield func(*dicom.Dataset, uint16) error) dimse.Result {
-	answer := dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, handover.WholeRing)
 	d, err := dicomsvc.GiverOf(s.cfg.Archive).Whole(ctx, c.principal)
-	if err == nil {
-		err = d.Into(answer)
-	}
 	if err != nil {
 		return failure(err)
 	}
-	if yield(answer, dimse.StatusPending) != nil {
-		return dimse.Result{Status: dimse.StatusCancel}
+	for rest, more := d.HiddenStudies, true; more; more = len(rest) > 0 {
+		n := min(len(rest), hiddenPerAnswer)
+		d.HiddenStudies, rest = rest[:n], rest[n:]
+		answer := dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, handover.WholeRing)
+		if err := d.Into(answer); err != nil {
+			return failure(err)
+		}
+		if yield(answer, dimse.StatusPending) != nil {
+			return dimse.Result{Status: dimse.StatusCancel}
+		}
 	}
 	return s.complete()
 }

@@ -46,6 +46,8 @@ type Dossier struct {
 	Rejected map[string][]string `json:"rejected,omitempty"`
 	// Links are the other identities of the patient.
 	Links []Link `json:"links,omitempty"`
+	// Former are the IDs that were merged into the patient.
+	Former []Link `json:"former,omitempty"`
 	// InQuestion is set if the source doubts the study's patient.
 	InQuestion bool `json:"in_question,omitempty"`
 	// Lacks names the services that the caller needs at the source to get everything: links or quality.
@@ -54,6 +56,8 @@ type Dossier struct {
 	Hidden int `json:"hidden,omitempty"`
 	// HiddenHeld counts those of them that have a legal hold.
 	HiddenHeld int `json:"hidden_held,omitempty"`
+	// HiddenStudies are their UIDs. A long list takes several answers.
+	HiddenStudies []string `json:"hidden_studies,omitempty"`
 }
 
 // A Hold is a legal hold. Its reason stays at the source, because any device can ask.
@@ -62,11 +66,11 @@ type Hold struct {
 	At time.Time `json:"at"`
 }
 
-// A Link is another identity, with the time of the decision.
+// A Link is another identity. At is the time of the decision, or zero for a former ID.
 type Link struct {
 	ID     string    `json:"id"`
 	Issuer string    `json:"issuer,omitempty"`
-	At     time.Time `json:"at"`
+	At     time.Time `json:"at,omitzero"`
 }
 
 // IsRing reports whether the peer of an association runs Osteon.
@@ -135,11 +139,17 @@ func Ask(ctx context.Context, conn *remote.Conn, study string) (d *Dossier, _ er
 		return nil, err
 	}
 	for answer, err := range conn.Find(ctx, Marked(client, dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, study))) {
-		if err == nil && answer != nil && d == nil {
-			d, err = read(answer)
+		var part *Dossier
+		if err == nil && answer != nil {
+			part, err = read(answer)
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			return nil, err
+		case d == nil:
+			d = part
+		case part != nil:
+			d.HiddenStudies = append(d.HiddenStudies, part.HiddenStudies...)
 		}
 	}
 	return d, nil

@@ -7,6 +7,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -16,6 +17,7 @@ type Giver struct {
 	Catalog    *catalog.Catalog
 	Guard      *access.Guard
 	Identities *identity.Service
+	Finder     *query.Finder
 }
 
 func (g Giver) seesRejected(p catalog.Principal) bool {
@@ -63,13 +65,21 @@ func (g Giver) addRejected(ctx context.Context, p catalog.Principal, uid string,
 }
 
 func (g Giver) addLinks(ctx context.Context, p catalog.Principal, study *catalog.Study, d *Dossier) error {
-	linked, err := g.Identities.Linked(ctx, study.PatientKey)
-	if len(linked) < 2 || err != nil {
+	linked, err1 := g.Identities.Linked(ctx, study.PatientKey)
+	merged, err2 := g.Catalog.MergedKeys(ctx, study.PatientKey)
+	if err := errors.Join(err1, err2); err != nil || len(linked) < 2 && len(merged) < 2 {
 		return err
 	}
 	if !g.Guard.FollowsLinks(p) {
 		d.Lacks = append(d.Lacks, "links")
 		return nil
+	}
+	isUnlimited := g.Guard.PermitsAll(p, access.Query)
+	for _, k := range merged[1:] {
+		// An ID without an issuer says nothing outside this ring, unless the patient has none either.
+		if k.Issuer == study.PatientKey.Issuer || k.Issuer != "" && isUnlimited {
+			d.Former = append(d.Former, Link{ID: k.ID, Issuer: k.Issuer})
+		}
 	}
 	within, err := g.Identities.Identities(ctx, p, study.PatientKey)
 	for _, other := range within[min(1, len(within)):] {
@@ -82,14 +92,20 @@ func (g Giver) addLinks(ctx context.Context, p catalog.Principal, study *catalog
 	return err
 }
 
-// Whole returns the Dossier of WholeRing. It counts the studies beyond the view of p too.
+// Whole returns the Dossier of WholeRing. It keeps to the view of p.
 func (g Giver) Whole(ctx context.Context, p catalog.Principal) (d Dossier, _ error) {
 	if err := g.Guard.Authorize(ctx, p, access.Query); err != nil {
 		return d, err
 	}
+	reach := g.Finder.Reach(p, access.Query)
 	for uid, err := range catalog.StudiesWithRejections(ctx, g.Catalog.Reader, "") {
 		if err != nil {
 			return d, err
+		}
+		if covered, err := reach.Covers(ctx, uid); err != nil {
+			return d, err
+		} else if !covered {
+			continue
 		}
 		seen, err1 := g.Guard.Reader(g.Catalog.Reader, p).Study(ctx, uid)
 		all, err2 := g.Catalog.Quality().Study(ctx, uid)
@@ -107,6 +123,7 @@ func (g Giver) Whole(ctx context.Context, p catalog.Principal) (d Dossier, _ err
 				return d, err
 			}
 			d.Hidden, d.HiddenHeld = d.Hidden+1, d.HiddenHeld+min(len(holds), 1)
+			d.HiddenStudies = append(d.HiddenStudies, uid)
 		}
 	}
 	return d, nil

@@ -17,6 +17,7 @@ var day = time.Date(2020, 2, 2, 3, 4, 5, 0, time.UTC)
 var whole = Dossier{
 	Version: 1, First: day, Last: day.Add(time.Hour), Holds: []Hold{{[16]byte{1}, day}}, Rejected: map[string][]string{"113001": {"1.2.3"}},
 	Links: []Link{{"Ж𠮷", "WEST", day}}, Lacks: []string{"quality"}, Hidden: 2,
+	Former: []Link{{ID: "7"}}, HiddenStudies: []string{"1.2", "1.3"},
 }
 
 func answerWith(text []byte) *dicom.Dataset {

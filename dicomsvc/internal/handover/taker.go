@@ -86,7 +86,7 @@ func (t Taker) do(ctx context.Context, commands []catalog.Command) error {
 	return t.Catalog.WaitApplied(ctx, index)
 }
 
-// After gives the stored study its patient, holds, arrival times and links. It can be repeated.
+// After gives the stored study its patient, holds, arrival times, links and former IDs. It can be repeated.
 func (t Taker) After(ctx context.Context, c Copy) error {
 	claim, err := t.claimOf(ctx, c.Study)
 	if status.IsNotFound(err) {
@@ -119,7 +119,12 @@ func (t Taker) After(ctx context.Context, c Copy) error {
 	if err = cmp.Or(err, t.do(ctx, commands)); err != nil {
 		return err
 	}
-	return t.link(ctx, c, c.patient(claim.Named))
+	patient := c.patient(claim.Named)
+	claims, err := t.Catalog.Claims(ctx, patient)
+	if err != nil || slices.ContainsFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Kind != 0 }) {
+		return err // this ring does not know yet whose the ID is
+	}
+	return errors.Join(t.link(ctx, c, patient), t.merge(ctx, c, patient))
 }
 
 func (t Taker) claimOf(ctx context.Context, study string) (catalog.Claim, error) {
@@ -137,6 +142,9 @@ func (t Taker) refile(ctx context.Context, c Copy, claim catalog.Claim) error {
 	to := c.patient(claim.Named)
 	if claim.Moved() || to == claim.Named || !t.Identities.Rule().Same(claim.Own, catalog.TraitsIn(c.Listed)) {
 		return nil
+	}
+	if survivor, err := t.Catalog.Survivor(ctx, to); err != nil || survivor == claim.Patient {
+		return err // a merge has put it there
 	}
 	why := "The archive " + c.Source + " lists the study under this patient."
 	made, err := catalog.CorrectionsNaming(ctx, t.Catalog.Reader, catalog.PatientKey{}, c.Study)
@@ -176,19 +184,55 @@ func (l Link) key(c Copy, patient catalog.PatientKey) catalog.PatientKey {
 	return catalog.PatientKey{ID: l.ID, Issuer: cmp.Or(l.Issuer, c.DefaultIssuer)}
 }
 
-// link counts as a message: it raises a question if it would join two people, and a later unlink holds.
+// link raises a question if it would join two patients who are not the same. A later unlink holds.
 func (t Taker) link(ctx context.Context, c Copy, patient catalog.PatientKey) error {
-	claims, err := t.Catalog.Claims(ctx, patient)
-	if err != nil || slices.ContainsFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Kind != 0 }) {
-		return err // this ring does not know yet whose the ID is
-	}
 	linked, err := t.Identities.Linked(ctx, patient)
 	for _, l := range c.Dossier.Links {
 		if other := l.key(c, patient); err == nil && !slices.Contains(linked, other) && !l.At.IsZero() {
-			_, err = t.Identities.Link(ctx, t.Ring.AsSystem(), identity.Change{Patient: patient, Other: other, Why: "Linked in " + c.Source, At: l.At})
+			_, err = t.Identities.Link(ctx, t.Ring.AsSystem(), identity.Change{Patient: patient, Other: other, Why: identity.LinkedIn(c.Source), At: l.At})
 		}
 	}
 	return err
+}
+
+// mergedIn returns the reason of a merge that came along.
+func mergedIn(source string) string { return "Merged in " + source }
+
+// isUnused reports whether this ring knows nothing about an ID, not even from an undone correction.
+func (t Taker) isUnused(ctx context.Context, key catalog.PatientKey) (bool, error) {
+	traits, err1 := t.Identities.Traits(ctx, key)
+	claims, err2 := t.Catalog.Claims(ctx, key)
+	linked, err3 := t.Identities.Linked(ctx, key)
+	made, err4 := catalog.CorrectionsNaming(ctx, t.Catalog.Reader, key)
+	err := errors.Join(err1, err2, err3, err4)
+	return err == nil && traits == catalog.Traits{} && len(claims)+len(made) == 0 && len(linked) < 2, err
+}
+
+// merge leads the patient's former IDs to the patient. It leaves an ID that is in use here to a
+// curator, whom the report tells.
+func (t Taker) merge(ctx context.Context, c Copy, patient catalog.PatientKey) error {
+	survivor, err := t.Catalog.Survivor(ctx, patient)
+	if err != nil {
+		return err
+	}
+	for _, former := range c.ids(patient)[1:] {
+		if isUnused, err := t.isUnused(ctx, former); err != nil {
+			return err
+		} else if !isUnused || former == patient {
+			continue
+		}
+		merge := catalog.Correction{Kind: catalog.MergePatient, Patient: former, To: survivor, KeepOwn: true, Why: mergedIn(c.Source)}
+		id := t.Catalog.UIDHash(fmt.Sprintf("handover %q %q", former, patient)) // concurrent copies agree on it
+		copy(merge.ID[:], id[:])
+		merge.PatientAttributes, err = dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192").Encode(nil, dicom.ExplicitVRLittleEndian)
+		if err == nil {
+			_, err = t.Curate.CorrectAhead(ctx, t.Ring.AsSystem(), merge)
+		}
+		if err != nil {
+			return fmt.Errorf("merge a former ID of the study's patient: %w", err)
+		}
+	}
+	return nil
 }
 
 // A Gap is something that the source knows about a study, and this ring does not.
@@ -225,7 +269,7 @@ func Gaps(ctx context.Context, r *catalog.Reader, identities *identity.Service, 
 	if c.Dossier.InQuestion {
 		note(true, true, "the source has an open question about the study's patient; answer it there, and give the study that patient here")
 	}
-	again := fmt.Sprintf("osteon ae fetch %s %s", c.Source, c.Study)
+	again := c.again()
 	for _, service := range c.Dossier.Lacks {
 		note(false, true, "the source keeps back what needs the service %s; allow this ring that service there, and run %s", service, again)
 	}
@@ -250,15 +294,86 @@ func Gaps(ctx context.Context, r *catalog.Reader, identities *identity.Service, 
 			note(false, false, "%d instances stay at the source, which has rejected them: %s", absent, catalog.ReasonOf(code))
 		}
 	}
-	if identities == nil {
+	if identities == nil || slices.Contains(c.Dossier.Lacks, "links") {
 		return gaps, err
 	}
-	linked, failed := identities.Linked(ctx, listed)
+	links, err1 := linkGaps(ctx, r, identities, c, listed)
+	merges, err2 := mergeGaps(ctx, r, identities, c, listed)
+	return slices.Concat(gaps, links, merges), errors.Join(err, err1, err2)
+}
+
+// again is the command that copies the study once more.
+func (c Copy) again() string { return fmt.Sprintf("osteon ae fetch %s %s", c.Source, c.Study) }
+
+// ids returns the patient, and then the former IDs.
+func (c Copy) ids(patient catalog.PatientKey) []catalog.PatientKey {
+	keys := []catalog.PatientKey{patient}
+	for _, l := range c.Dossier.Former {
+		keys = append(keys, l.key(c, patient))
+	}
+	return keys
+}
+
+// linkGaps finds the links that only the source has, and those that came along and have ended there.
+func linkGaps(ctx context.Context, r *catalog.Reader, identities *identity.Service, c Copy, patient catalog.PatientKey) (gaps []Gap, _ error) {
+	here, err := identities.Linked(ctx, patient)
+	if err != nil {
+		return nil, err
+	}
+	there := []catalog.PatientKey{here[0]}
 	for _, l := range c.Dossier.Links {
-		other, unread := r.Survivor(ctx, l.key(c, listed))
-		if failed = errors.Join(failed, unread); !slices.Contains(linked, other) {
-			note(false, false, "the source links the patient to an identity that the ring does not; see osteon qc list, or run %s", again)
+		other, err := r.Survivor(ctx, l.key(c, patient))
+		if err != nil {
+			return nil, err
+		}
+		if there = append(there, other); !slices.Contains(here, other) {
+			gaps = append(gaps, Gap{Why: "the source links the patient to an identity that the ring does not; see osteon qc list, or run " + c.again()})
 		}
 	}
-	return gaps, errors.Join(err, failed)
+	taken, err := identities.TakenLinks(ctx, c.Source, c.ids(patient))
+	if slices.ContainsFunc(taken, func(k catalog.PatientKey) bool { return !slices.Contains(there, k) }) {
+		gaps = append(gaps, Gap{true, true, "a link of the patient came along, and the source no longer has it; compare osteon patient show " +
+			"in both rings, and end the link here with osteon patient unlink, or confirm it with osteon patient link"})
+	}
+	return gaps, err
+}
+
+// mergeGaps finds the merges that only the source has, and those that came along and were undone there.
+func mergeGaps(ctx context.Context, r *catalog.Reader, identities *identity.Service, c Copy, patient catalog.PatientKey) (gaps []Gap, _ error) {
+	here, err1 := r.MergedKeys(ctx, patient)
+	traits, err2 := identities.Traits(ctx, patient)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	there := c.ids(patient)
+	for _, former := range there[1:] {
+		if slices.Contains(here, former) {
+			continue
+		}
+		known, err1 := identities.Traits(ctx, former)
+		made, err2 := catalog.CorrectionsNaming(ctx, r, former)
+		if err := errors.Join(err1, err2); err != nil {
+			return nil, err
+		}
+		isDecided := slices.ContainsFunc(made, func(m *catalog.CorrectionRecord) bool { return m.Kind == catalog.MergePatient && m.Patient == former })
+		if isDecided || identities.Rule().Conflict(known, traits) {
+			gaps = append(gaps, Gap{Why: "a former ID of the patient stays apart, because it is another person's here, or a curator has decided so"})
+		} else {
+			gaps = append(gaps, Gap{false, true, "the source has merged an ID into the patient, and the ring has not; run " + c.again() +
+				", and if the ID is in use here, repeat the merge in the source's osteon qc history with osteon patient merge"})
+		}
+	}
+	for _, k := range here[1:] {
+		made, err := r.PatientCorrections(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(there[1:], k) && slices.ContainsFunc(made, func(m *catalog.CorrectionRecord) bool {
+			return m.Why == mergedIn(c.Source) && (k == patient || slices.Contains(there, m.To))
+		}) {
+			gaps = append(gaps, Gap{true, true, "a merge of the patient came along, and the source has undone it; " +
+				"find it in osteon qc history, and undo it here with osteon patient unmerge"})
+		}
+	}
+	return gaps, nil
 }

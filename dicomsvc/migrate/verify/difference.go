@@ -22,7 +22,7 @@ const (
 	Unproven   Kind = "unproven"   // the source may have more than it lists
 	Unreadable Kind = "unreadable" // one side did not answer
 	Misfiled   Kind = "patient"    // the ring has the study under another patient than the source lists
-	Lacking    Kind = "lacking"    // the source is a ring, and a hold or a rejection has not come along
+	Lacking    Kind = "lacking"    // the source is a ring, and a hold, rejection, restore or merge has not come along
 )
 
 // These differences are for information.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/remote"
@@ -46,14 +47,25 @@ func (r *report) compareKnowledge(ctx context.Context, c *comparison) error {
 }
 
 // noteHidden asks a ring about the studies that it does not list.
-func noteHidden(ctx context.Context, source peer.Archive, f *finding) error {
+func (r *report) noteHidden(ctx context.Context, source peer.Archive, f *finding) error {
 	d, ok := source.(describer)
 	if !ok {
 		return nil
 	}
 	_, whole, err := d.Describe(ctx, handover.WholeRing)
+	if err != nil || whole.Dossier == nil || whole.Dossier.Hidden == 0 {
+		return err
+	}
+	for _, uid := range whole.Dossier.HiddenStudies {
+		if study, isShown, err := r.shownHere(ctx, uid); err != nil {
+			return err
+		} else if isShown {
+			shown := &finding{study: study}
+			shown.note(Lacking, "", "", "the source has rejected the whole study, and the ring shows it; run osteon study reject here, or restore it there")
+			r.add(ctx, shown)
+		}
+	}
 	switch {
-	case whole.Dossier == nil || whole.Dossier.Hidden == 0:
 	case slices.Contains(whole.Dossier.Lacks, "quality"):
 		f.note(Lacking, "", "", "the source keeps back studies that were rejected for quality; allow this ring the service quality there")
 	case whole.Dossier.HiddenHeld > 0:
@@ -61,5 +73,21 @@ func noteHidden(ctx context.Context, source peer.Archive, f *finding) error {
 	default:
 		f.note(Left, "", "", fmt.Sprintf("%d wholly rejected studies stay at the source; its console lists them under Quality control", whole.Dossier.Hidden))
 	}
-	return err
+	return nil
+}
+
+// shownHere returns a study if this ring shows some of it.
+func (r *report) shownHere(ctx context.Context, uid string) (_ listed, isShown bool, _ error) {
+	reader, done, err := r.cfg.Backlog.ReaderOf(ctx, backlog.AboutStudy(uid))
+	if err != nil {
+		return listed{}, false, err
+	}
+	defer done()
+	study, err := reader.Study(ctx, uid)
+	if status.IsNotFound(err) {
+		return listed{}, false, nil
+	} else if err != nil {
+		return listed{}, false, err
+	}
+	return listed{uid: uid, patient: study.PatientKey}, study.Instances > 0, nil
 }

@@ -92,9 +92,6 @@ func (r *report) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
-		return fmt.Errorf("this node's catalog may be out of date: %w", err)
-	}
 	rest := &studyQueue{inList: inList}
 	var stop func()
 	rest.next, stop = iter.Pull2(studies.Rows())
@@ -171,7 +168,10 @@ func (r *report) list(ctx context.Context, studies *catalog.Tape) (inList int, e
 	if inList = studies.Len(); inList == 0 {
 		doubts.note(Unproven, "", "", "the source lists no study; check that it lets this ring query all studies")
 	}
-	if err := noteHidden(ctx, source, &doubts); err != nil {
+	if err := r.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
+		return 0, fmt.Errorf("this node's catalog may be out of date: %w", err)
+	}
+	if err := r.noteHidden(ctx, source, &doubts); err != nil {
 		return 0, fmt.Errorf("ask %s about its rejected studies: %w", r.req.Source, err)
 	}
 	r.add(ctx, &doubts)

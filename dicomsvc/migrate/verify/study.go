@@ -59,7 +59,7 @@ func (r *report) compareOnce(ctx context.Context, source peer.Archive, study lis
 	switch absent := errors.Is(failure, remote.ErrNoStudy); {
 	case absent && !inList && len(c.held) > 0:
 		c.studies = 0
-		c.note(OnlyHere, "", "", "the source no longer has the study; the ring keeps its copy")
+		c.note(OnlyHere, "", "", "the source no longer lists the study; the ring keeps its copy")
 	case absent && !inList:
 		c.studies = 0
 		c.note(Gone, "", "", "the source listed the study earlier and no longer has it; it is not in the ring")
@@ -87,6 +87,8 @@ type comparison struct {
 	record   ledger.Study
 	inLedger bool
 	erased   bool // the whole study was deleted or erased in the ring
+	// rejectedThere holds the instances that a source that is a ring has rejected.
+	rejectedThere map[string]bool
 
 	reader *catalog.Reader
 	nodes  []place.Node
@@ -126,6 +128,12 @@ func (c *comparison) run(ctx context.Context) error {
 		c.instances = c.deleted
 		c.note(Deleted, "", "", "the study was deleted in the ring, and is not copied again")
 		return nil
+	}
+	if d := c.copied.Dossier; d != nil {
+		c.rejectedThere = map[string]bool{}
+		for _, uid := range slices.Concat(slices.Collect(maps.Values(d.Rejected))...) {
+			c.rejectedThere[uid] = true
+		}
 	}
 	unlisted := maps.Clone(c.held)
 	for _, in := range c.contents.Instances {
@@ -187,6 +195,8 @@ func (c *comparison) instance(ctx context.Context, in remote.Instance) error {
 
 func (c *comparison) whyMissing() string {
 	switch {
+	case c.copied.Dossier != nil && len(c.held) > 0 && c.record.State != ledger.Waiting && c.record.Why == "":
+		return "it has not been copied; if the source has restored it, run osteon study restore --instance here; then run osteon ae fetch"
 	case !c.inLedger:
 		return "no migration has listed the study yet"
 	case c.record.State == ledger.Copied:
@@ -245,6 +255,8 @@ func (c *comparison) judge(ctx context.Context, in remote.Instance, versions []c
 		c.note(Disputed, in.Series, in.UID, "the ring has several versions of the instance; choose one in osteon qc list")
 	case in.Class != "" && !slices.ContainsFunc(versions, func(l catalog.Located) bool { return l.Instance.SOPClassUID == in.Class }):
 		c.note(Differs, in.Series, in.UID, fmt.Sprintf("the SOP class is %s at the source, and %s in the ring", in.Class, versions[0].Instance.SOPClassUID))
+	case versions[0].Rejected != 0 && c.copied.Dossier != nil && !c.rejectedThere[in.UID]:
+		c.note(Lacking, in.Series, in.UID, "the source shows the instance, and the ring has rejected it; run osteon study restore here, or reject it there")
 	case versions[0].Rejected != 0:
 		c.note(Rejected, in.Series, in.UID, "the instance is stored, but was rejected in the ring")
 	default:
