@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -215,4 +216,16 @@ func TestARingCountsOnlyHiddenStudiesWithinTheView(t *testing.T) {
 		"study reject 2.25.1000002 --for safety", "study reject 2.25.1000003 --for safety")
 	buyer.does("ae fetch OLD 2.25.1000001")
 	buyer.wantRows([2]string{"left,false", "1 wholly rejected studies stay"})
+}
+
+func TestARingWithARoundNumberOfStudiesHasNoLimit(t *testing.T) {
+	t.Parallel()
+	buyer, old := twoRings(t, "")
+	fetch := "ae fetch OLD"
+	for n := 1; n <= 15; n++ {
+		old.examine(n, "1 WEST GINKGO^GRETA 19430506 F", dicom.AccessionNumber, "")
+		fetch += fmt.Sprint(" 2.25.", 1000000+n)
+	}
+	buyer.does(fetch, "ae find OLD --date 20200202")
+	buyer.wantRows()
 }

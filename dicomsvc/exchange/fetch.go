@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer/webclient"
+	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -353,7 +354,7 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 	take func(context.Context, *dimse.StoreRequest) dimse.StoreResponse,
 ) (dimse.Response, error) {
 	if by == FetchByGet {
-		return client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: handover.Marked(client, keys)}, take, nil)
+		return client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: remote.Marked(client, keys)}, take, nil)
 	}
 	before := f.sent
 	count := func(r dimse.Response) bool {
@@ -369,7 +370,7 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 
 func (f *fetch) move(ctx context.Context, client *dimse.Client, query dimse.QueryArgs,
 	pending func(dimse.Response) bool) (dimse.Response, error) {
-	query.Identifier = handover.Marked(client, query.Identifier)
+	query.Identifier = remote.Marked(client, query.Identifier)
 	r, err := client.Move(ctx, query, pending)
 	if r.Status != dimse.StatusUnknownDestination && f.filing.AfterMove != nil {
 		f.filing.AfterMove()

@@ -11,7 +11,6 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
-	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -200,7 +199,7 @@ func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err
 	}
 	var r dimse.Response
 	if by == FetchByGet {
-		query.Identifier = handover.Marked(client, query.Identifier)
+		query.Identifier = remote.Marked(client, query.Identifier)
 		r, err = client.Get(ctx, query, w.takeUnlessDeleted, count)
 	} else {
 		r, err = w.move(ctx, client, query, count)

@@ -187,7 +187,7 @@ func (s *Session) Read(ctx context.Context, study, series, instance string, use 
 	}
 	defer client.Close()
 	defer client.Release(ctx) // the result holds however the association ends
-	keys = handover.Marked(client, keys)
+	keys = remote.Marked(client, keys)
 	err = fmt.Errorf("%w: the AE does not accept C-GET or C-MOVE", status.ErrUnsupported)
 	if client.Accepts(dimse.StudyRootGet, "") {
 		var came bool

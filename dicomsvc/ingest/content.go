@@ -61,7 +61,7 @@ func (s *Service) resent(ctx context.Context, known *lookup) *catalog.Located {
 
 // repeats reports whether what was sent has the content of a stored version, which then is read from beginning to end, is still served and is as safe as
 // an acknowledgement promises. False also when that cannot be found out within contentWait: then both are kept.
-func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *contentSum) bool {
+func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *contentSum, header *dicom.Dataset) bool {
 	digest, err := sent.end()
 	if err != nil {
 		return false
@@ -75,6 +75,9 @@ func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *co
 		return false
 	}
 	kept, err := ContentDigest(ctx, s.cfg.Source, stored)
+	if err == nil && kept != digest && header.Get(dicom.OriginalAttributesSequence) != nil {
+		kept, err = s.foreignDigest(ctx, stored, header)
+	}
 	if err != nil {
 		s.cfg.Log.Warn("comparison of two versions of an instance failed; keeping both", "version", stored.Instance.Version, "err", err)
 		return false
@@ -86,17 +89,34 @@ func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *co
 	return s.cfg.SentAgain(ctx, now, s.cfg.Now()) == nil
 }
 
+// foreignDigest returns the digest that a version has when it leaves under the Patient ID in header.
+// It takes the ID from there, because links may have changed since, and a device may send under
+// another title than it receives.
+func (s *Service) foreignDigest(ctx context.Context, l *catalog.Located, header *dicom.Dataset) (digest [sha256.Size]byte, err error) {
+	shown, err := s.cfg.Catalog.Shown(ctx, l.Instance.Version)
+	if err != nil {
+		return digest, err
+	}
+	to := catalog.PatientKey{ID: header.String(dicom.PatientID), Issuer: header.String(dicom.IssuerOfPatientID)}
+	return digestOf(ctx, s.cfg.Source, retrieve.ForReceiver(s.cfg.Source, s.cfg.Source.Shown(shown, false), to))
+}
+
 // ContentDigest reads a stored version whole and returns its dicom.ContentDigest, which does not
 // depend on the encoding.
 func ContentDigest(ctx context.Context, source *retrieve.Source, l *catalog.Located) (digest [sha256.Size]byte, err error) {
-	o, err := source.Open(retrieve.Uncached(ctx), retrieve.NewInstance(*l))
+	return digestOf(ctx, source, retrieve.NewInstance(*l))
+}
+
+// digestOf returns the dicom.ContentDigest of an instance as it leaves.
+func digestOf(ctx context.Context, source *retrieve.Source, in *retrieve.Instance) (digest [sha256.Size]byte, err error) {
+	o, err := source.OpenCorrected(retrieve.Uncached(ctx), in)
 	if err != nil {
 		return digest, err
 	}
 	defer o.Close()
-	sum := newContentSum(l.Instance.TransferSyntaxUID)
+	sum := newContentSum(in.TransferSyntaxUID)
 	defer sum.stop()
-	if _, err := o.WriteStored(sum); err != nil {
+	if _, err := o.WriteTo(sum); err != nil {
 		return digest, err
 	}
 	return sum.end()

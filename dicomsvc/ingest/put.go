@@ -264,7 +264,7 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 		*patient = item.PatientKey
 	}
 	other := stored != nil && stored.Instance.Version != item.Instance.Version
-	if other && backlog.NoteReason(&item.Instance) == 0 && s.repeats(ctx, stored, in.content) { // a rejection note that comes again may reject again
+	if other && backlog.NoteReason(&item.Instance) == 0 && s.repeats(ctx, stored, in.content, header) { // a rejection note that comes again may reject again
 		result.Outcome, result.Comment = OutcomeIdentical, "same content already stored in another encoding"
 		s.count(result)
 		return result, nil

@@ -3,18 +3,25 @@ package query
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"unicode/utf8"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
 // idRunesMax is the length of the VR LO, which holds a Patient ID.
 const idRunesMax = 64
+
+// idHashBytes is the length of the hash that stands for an issuer and an ID that do not fit.
+const idHashBytes = 16
 
 // An Addressee is a device that gets instances in one request. Such a device files them by their Patient
 // ID, and takes that ID to be one of its own hospital. It is safe for concurrent use.
@@ -37,30 +44,149 @@ func (f *Finder) Addressee(title string) *Addressee {
 // AddresseeOf is Finder.Addressee.
 func AddresseeOf(s *Service, title string) *Addressee { return s.finder.Addressee(title) }
 
+// rewrites reports whether the device gets foreign patients under other IDs. a may be nil.
+func (a *Addressee) rewrites() bool { return a != nil && a.ae.Issuer != "" && !a.ae.KeepsForeignIDs }
+
 // For returns an instance as the device must get it. That is the instance itself, unless the device has an
 // issuer and the patient has another. a may be nil.
 func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.Instance, error) {
-	from := in.Whose().Patient
-	if named := in.Located().Instance.PatientKey; in.Whose().Stray && a != nil && named.Issuer != a.ae.Issuer && named.Issuer != "" {
-		from = named // a stray's file may not show a merge
+	whose := in.Whose()
+	if named := in.Located().Instance.PatientKey; whose.Stray && a != nil && named.Issuer != a.ae.Issuer && named.Issuer != "" {
+		whose.Patient = named // a stray's file may not show a merge
 	}
-	if a == nil || a.ae.Issuer == "" || a.ae.KeepsForeignIDs || from.ID == "" || from.Issuer == a.ae.Issuer {
+	to, isForeign, err := a.patientFor(ctx, in.ShownIn(), whose)
+	if err != nil {
+		return nil, err
+	} else if !isForeign {
 		return in, nil
 	}
-	var to catalog.PatientKey
-	if !in.Whose().Stray {
-		var err error
-		if to, err = a.ownID(ctx, in.ShownIn(), from); err != nil {
-			return nil, err
+	return retrieve.ForReceiver(a.finder.source, in, to), nil
+}
+
+// Rename gives a match the patient that For gives its files, and returns that patient. a may be nil.
+func (a *Addressee) Rename(ctx context.Context, m *catalog.Match) (catalog.PatientKey, error) {
+	to, isForeign, err := a.patientFor(ctx, m.StudyInstanceUID, catalog.Whose{Patient: m.PatientKey, Stray: m.Stray})
+	if isForeign {
+		m.Attributes.SetStrings(dicom.PatientID, to.ID)
+		m.Attributes.SetStrings(dicom.IssuerOfPatientID, to.Issuer)
+		if to.Issuer != m.PatientKey.Issuer {
+			m.Attributes.Remove(dicom.IssuerOfPatientIDQualifiersSequence)
+		}
+	}
+	return to, err
+}
+
+// patientFor returns the patient under whom the device knows a study, or a whole patient if study
+// is empty.
+func (a *Addressee) patientFor(ctx context.Context, study string, whose catalog.Whose) (to catalog.PatientKey, isForeign bool, err error) {
+	from := whose.Patient
+	if !a.rewrites() || from.ID == "" || from.Issuer == a.ae.Issuer {
+		return from, false, nil
+	}
+	if !whose.Stray {
+		if to, err = a.ownID(ctx, study, from); err != nil {
+			return from, false, err
 		}
 	}
 	switch {
 	case to.ID == from.ID && from.Issuer == "", to.ID == "" && from.Issuer == "":
-		return in, nil // nothing says that it is another hospital's
+		return from, false, nil // nothing says that it is another hospital's
 	case to.ID == "":
 		to = catalog.PatientKey{ID: a.prefixed(from), Issuer: from.Issuer}
 	}
-	return retrieve.ForReceiver(a.finder.source, in, to), nil
+	return to, true, nil
+}
+
+// Widen makes a query for one Patient ID find the foreign patients who leave under that ID. The
+// caller must then drop each match that Rename gives another ID than asked. If asked is empty, the
+// query is q itself. a may be nil.
+func (a *Addressee) Widen(ctx context.Context, p catalog.Principal, q *catalog.Query) (_ *catalog.Query, asked string, _ error) {
+	key, isOne := patientIn(q)
+	if !isOne {
+		return q, "", nil
+	}
+	patients, err := a.behind(ctx, key, a != nil && !a.finder.guard.FollowsLinks(p)) // else Search follows them
+	if len(patients) == 0 || err != nil {
+		return q, "", err
+	}
+	return among(q, patients), key.ID, nil
+}
+
+// WidenSelection is Widen for a retrieval. a may be nil.
+func (a *Addressee) WidenSelection(ctx context.Context, s Selection, issuer string) (Selection, error) {
+	asked := only(s.PatientIDs)
+	patients, err := a.behind(ctx, catalog.PatientKey{ID: asked, Issuer: issuer}, true)
+	if len(patients) == 0 || err != nil {
+		return s, err
+	}
+	s.PatientIDs, s.Issuer = idsOf(patients), ""
+	if len(s.StudyInstanceUIDs) == 0 {
+		s.Filter = func(in *retrieve.Instance) bool {
+			to, _, err := a.patientFor(ctx, in.ShownIn(), in.Whose())
+			// An instance that is left out after an error would go unnoticed.
+			return slices.Contains(patients, in.Whose().Patient) && (to.ID == asked || err != nil)
+		}
+	}
+	return s, nil
+}
+
+// behind returns the patients whom the device may know under an ID, or none if none of them is
+// foreign. The issuer of asked may be empty.
+func (a *Addressee) behind(ctx context.Context, asked catalog.PatientKey, withLinks bool) ([]catalog.PatientKey, error) {
+	if !a.rewrites() || asked.ID == "" {
+		return nil, nil
+	}
+	patients, err := a.unprefixed(ctx, asked.ID)
+	patients = slices.DeleteFunc(patients, func(k catalog.PatientKey) bool { return asked.Issuer != "" && k.Issuer != asked.Issuer })
+	own := catalog.PatientKey{ID: asked.ID, Issuer: a.ae.Issuer}
+	if err != nil || asked.Issuer != "" && asked != own {
+		return patients, err
+	}
+	if withLinks && a.finder.identities != nil {
+		linked, err := a.finder.identities.Linked(ctx, own)
+		if err != nil {
+			return nil, err
+		} else if linked[0] == own {
+			patients = append(patients, linked[1:]...)
+		}
+	}
+	if len(patients) == 0 {
+		return nil, nil
+	}
+	if asked.Issuer == "" {
+		patients = append(patients, asked)
+	}
+	return append(patients, own), nil
+}
+
+// unprefixed returns the patients for whom prefixed gives id. Issuers and IDs can contain dashes,
+// so there may be several.
+func (a *Addressee) unprefixed(ctx context.Context, id string) (keys []catalog.PatientKey, _ error) {
+	rest, isPrefixed := strings.CutPrefix(id, a.ae.ForeignPrefix)
+	if !isPrefixed || a.ae.ForeignPrefix == "" {
+		return nil, nil
+	}
+	for i := 1; i < len(rest)-1; i++ {
+		if rest[i] == '-' {
+			keys = append(keys, catalog.PatientKey{Issuer: rest[:i], ID: rest[i+1:]})
+		}
+	}
+	if sum, err := hex.DecodeString(rest); err != nil || len(sum) != idHashBytes {
+		return keys, nil
+	}
+	r, done, err := a.finder.backlog.Reader()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	for m, err := range r.Quality().Search(ctx, catalog.Principal{}, &catalog.Query{Level: catalog.LevelPatient}) { // a hash has no index
+		if err != nil {
+			return nil, err
+		} else if a.prefixed(m.PatientKey) == id {
+			return []catalog.PatientKey{m.PatientKey}, nil
+		}
+	}
+	return nil, nil
 }
 
 // ownID returns the ID that a study's patient has at the device's hospital, or zero. A study in question
@@ -76,12 +202,15 @@ func (a *Addressee) ownID(ctx context.Context, study string, from catalog.Patien
 	}
 	linked, err := identities.Linked(ctx, from)
 	if i := slices.IndexFunc(linked, func(k catalog.PatientKey) bool { return k.Issuer == a.ae.Issuer }); i >= 0 {
+		if study == "" {
+			return linked[i], nil
+		}
 		r, done, err := a.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
 		if err != nil {
 			return own, err
 		}
 		defer done()
-		if isQuestioned, err := identities.Questioned(ctx, r, study); err != nil {
+		if isQuestioned, err := identities.Questioned(ctx, r, study); err != nil && !status.IsNotFound(err) { // a migration awaits it
 			return own, err
 		} else if !isQuestioned {
 			own = linked[i]
@@ -102,5 +231,5 @@ func (a *Addressee) prefixed(key catalog.PatientKey) string {
 	if id := a.ae.ForeignPrefix + key.Issuer + "-" + key.ID; utf8.RuneCountInString(id) <= idRunesMax {
 		return id
 	}
-	return fmt.Sprintf("%s%.16X", a.ae.ForeignPrefix, sha256.Sum256(fmt.Appendf(nil, "%q %q", key.Issuer, key.ID)))
+	return fmt.Sprintf("%s%.*X", a.ae.ForeignPrefix, idHashBytes, sha256.Sum256(fmt.Appendf(nil, "%q %q", key.Issuer, key.ID)))
 }

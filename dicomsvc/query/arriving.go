@@ -225,6 +225,9 @@ func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, y
 	err = s.watch(ctx, c.Who, sel, studies, func(arrived []*retrieve.Instance) bool {
 		var covered []*retrieve.Instance
 		for _, in := range arrived {
+			if sel.Filter != nil && !sel.Filter(in) {
+				continue
+			}
 			var ok bool
 			if ok, failure = out.give(ctx, in); failure != nil {
 				return false

@@ -31,21 +31,31 @@ func (s *Service) withLinks(ctx context.Context, p catalog.Principal, q *catalog
 			return q, err
 		}
 	}
-	ids := catalog.Key{Tag: dicom.PatientID, VR: dicom.LO}
-	for _, k := range linked {
-		ids.Values = append(ids.Values, k.ID)
-	}
-	wide := *q
-	wide.Patients = linked
-	wide.Keys = append(slices.DeleteFunc(slices.Clone(q.Keys), func(k catalog.Key) bool {
-		return k.Tag == dicom.PatientID || k.Tag == dicom.IssuerOfPatientID
-	}), ids)
-	return &wide, nil
+	return among(q, linked), nil
 }
 
-// namedPatient returns the one patient that a query means. The issuer comes from the query, else
-// from the caller's AE record, else from the only patient who has the ID.
-func (s *Service) namedPatient(ctx context.Context, p catalog.Principal, q *catalog.Query) (key catalog.PatientKey, named bool, err error) {
+// among returns q with some patients in place of the one that it names.
+func among(q *catalog.Query, patients []catalog.PatientKey) *catalog.Query {
+	wide := *q
+	wide.Patients = patients
+	wide.Keys = append(slices.DeleteFunc(slices.Clone(q.Keys), func(k catalog.Key) bool {
+		return k.Tag == dicom.PatientID || k.Tag == dicom.IssuerOfPatientID
+	}), catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: idsOf(patients)})
+	return &wide
+}
+
+// idsOf returns the IDs of some patients, each once.
+func idsOf(patients []catalog.PatientKey) (ids []string) {
+	for _, k := range patients {
+		if !slices.Contains(ids, k.ID) {
+			ids = append(ids, k.ID)
+		}
+	}
+	return ids
+}
+
+// patientIn returns the Patient ID and the issuer in a query, and whether they name one patient.
+func patientIn(q *catalog.Query) (key catalog.PatientKey, isOne bool) {
 	for _, k := range q.Keys {
 		value := strings.Trim(strings.Join(k.Values, `\`), " \x00")
 		switch k.Tag {
@@ -55,11 +65,14 @@ func (s *Service) namedPatient(ctx context.Context, p catalog.Principal, q *cata
 			key.Issuer = value
 		}
 	}
-	if key.ID == "" || strings.ContainsAny(key.ID+key.Issuer, `*?\`) {
-		return key, false, nil
-	}
-	if key.Issuer != "" {
-		return key, true, nil
+	return key, key.ID != "" && !strings.ContainsAny(key.ID+key.Issuer, `*?\`)
+}
+
+// namedPatient returns the one patient that a query means. The issuer comes from the query, else
+// from the caller's AE record, else from the only patient who has the ID.
+func (s *Service) namedPatient(ctx context.Context, p catalog.Principal, q *catalog.Query) (key catalog.PatientKey, named bool, err error) {
+	if key, named = patientIn(q); !named || key.Issuer != "" {
+		return key, named, nil
 	}
 	own := s.finder.guard.Directory().Sender(p).Issuer
 	keys, err := s.cfg.Identities.WithID(ctx, key.ID)

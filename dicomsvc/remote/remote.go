@@ -221,7 +221,10 @@ func (c *Conn) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.D
 			yield(nil, err)
 			return
 		}
-		usable := true
+		keys, usable := keys, true
+		if keys.String(dicom.QueryRetrieveLevel) == "STUDY" {
+			keys = Marked(client, keys)
+		}
 		for match, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: c.class, Identifier: keys}) {
 			if more := yield(match, err); !more || err != nil {
 				usable = statusOf(err) != nil

@@ -134,6 +134,7 @@ func (s *search) send(ctx context.Context, keys *dicom.Dataset, most int, each r
 		if a.count++; a.count > s.max {
 			return a, fmt.Errorf("%w: more than %d", ErrTooMany, s.max)
 		}
+		s.signals = s.signals || isUnlimited(match)
 		id := s.idOf(match)
 		a.ids.Add(s.number(id))
 		s.longest = max(s.longest, a.count)

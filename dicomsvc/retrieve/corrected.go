@@ -3,6 +3,7 @@ package retrieve
 import (
 	"compress/flate"
 	"context"
+	"errors"
 	"io"
 	"slices"
 
@@ -34,6 +35,18 @@ func Corrected(ctx context.Context, from erasure.Object, stored Instance, study,
 	})
 	if err != nil {
 		return nil, err
+	}
+	return o, nil
+}
+
+// OpenCorrected is Open for an object whose WriteTo applies the corrections of in.
+func (src *Source) OpenCorrected(ctx context.Context, in *Instance) (*Object, error) {
+	o, err := src.Open(ctx, in)
+	if err != nil || in.correction == nil {
+		return o, err
+	}
+	if o.leaves, err = src.correct(ctx, o); err != nil {
+		return nil, errors.Join(err, o.Close())
 	}
 	return o, nil
 }

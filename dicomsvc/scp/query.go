@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 )
 
@@ -232,6 +233,15 @@ func (c *caller) issuerOf(id *dicom.Dataset) string {
 	return c.issuer
 }
 
+// addressee returns the caller as one who knows foreign patients under other IDs. It returns nil
+// for another ring, which knows issuers.
+func (s *Server) addressee(c *caller, id *dicom.Dataset) *query.Addressee {
+	if remote.IsMarked(id) {
+		return nil
+	}
+	return query.AddresseeOf(s.cfg.Archive.Queries(), c.title)
+}
+
 // Find answers C-FIND (PS3.4 §C.4.1): one pending response a match, in the catalog's order, as long as the
 // peer reads. Statuses: FF00, or FF01 where a key is not supported; 0000; A900 with the element at fault;
 // A700; 0124; C000; FE00 after a C-CANCEL.
@@ -253,15 +263,21 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 	if err != nil {
 		return failure(err)
 	}
-	isForRing := handover.IsMarked(q.id) && q.level == dicomsvc.LevelStudy
-	if isForRing && q.id.String(dicom.StudyInstanceUID) == handover.WholeRing {
+	wantsDossier := handover.IsAsked(q.id) && q.level == dicomsvc.LevelStudy
+	if wantsDossier && q.id.String(dicom.StudyInstanceUID) == handover.WholeRing {
 		return s.describeRing(ctx, c, yield)
 	}
 	issuer := c.issuerOf(q.id)
 	var stats dicomsvc.QueryStats
 	pending := uint16(0)
 	versions := reports.Marker{Source: s.cfg.Archive, Who: c.principal}
-	for m, err := range s.cfg.Archive.Search(ctx, c.principal, &dicomsvc.Query{Level: q.level, Keys: keys, Relational: true, Extended: extended, Stats: &stats}) {
+	device := s.addressee(c, q.id)
+	search, asked, err := device.Widen(ctx, c.principal, &dicomsvc.Query{Level: q.level, Keys: keys, Relational: true, Extended: extended, Stats: &stats})
+	if err != nil {
+		return failure(err)
+	}
+	given := map[string]bool{} // own IDs at the level PATIENT, where linked patients become one
+	for m, err := range s.cfg.Archive.Search(ctx, c.principal, search) {
 		if err == nil {
 			m.Attributes, err = versions.Mark(ctx, m.Attributes, m.Attributes)
 		}
@@ -274,11 +290,25 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 		if !m.IssuedBy(issuer) {
 			continue
 		}
+		patient, err := device.Rename(ctx, m)
+		if err != nil {
+			return failure(err)
+		}
+		isOwn := q.level == dicomsvc.LevelPatient && patient.ID != "" && c.issuer != "" && patient.Issuer == c.issuer
+		if asked != "" && patient.ID != asked || isOwn && given[patient.ID] {
+			continue
+		}
+		if isOwn {
+			given[patient.ID] = true
+		}
 		if pending == 0 {
 			pending = q.pending(stats.Described)
 		}
 		answer := s.answer(q, m)
-		if isForRing {
+		if remote.IsMarked(q.id) {
+			remote.MarkUnlimited(answer)
+		}
+		if wantsDossier {
 			if err := s.addDossier(ctx, c, m.StudyInstanceUID, answer); err != nil {
 				return failure(err)
 			}

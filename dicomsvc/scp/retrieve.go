@@ -17,9 +17,9 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
-	"osteon/dicomsvc/internal/handover"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
@@ -115,10 +115,13 @@ type transfer struct {
 func (s *Server) begin(ctx context.Context, r *dimse.FindRequest, operation uint16, p *dimse.Progress) (*transfer, error) {
 	c := callerOf(r.Session)
 	sel, frames, err := s.selection(c, r, operation)
+	if err == nil {
+		sel, err = s.addressee(c, r.Identifier).WidenSelection(ctx, sel, r.Identifier.String(dicom.IssuerOfPatientID))
+	}
 	if err != nil {
 		return nil, err
 	}
-	t := &transfer{server: s, caller: c, session: r.Session.ID, progress: p, isForRing: handover.IsMarked(r.Identifier)}
+	t := &transfer{server: s, caller: c, session: r.Session.ID, progress: p, isForRing: remote.IsMarked(r.Identifier)}
 	stopReports := t.report()
 	t.stop = func() {
 		stopReports()

@@ -2,22 +2,19 @@
 // patient. Another ring also tells its holds, rejections, links and arrival times, in a Dossier.
 //
 // A ring asks for the Dossier with a private key in a C-FIND at the level STUDY, and only at a peer that runs
-// Osteon. The same key in a C-GET or C-MOVE makes the source name the character set that it has assumed.
+// Osteon. Its creator in a C-GET or C-MOVE makes the source name the character set that it has assumed.
 //
 //	(0009,0010) LO  OSTEON HANDOVER
 //	(0009,1001) UT  empty in the request; the Dossier as JSON in the answer
 package handover
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dimse"
-	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -26,11 +23,8 @@ import (
 const (
 	version = 1
 
-	creatorTag dicom.Tag = 0x00090010
 	dossierTag dicom.Tag = 0x00091001
 )
-
-const creator = "OSTEON HANDOVER"
 
 // WholeRing stands for a Study Instance UID, and asks about the studies that the source lists to nobody.
 const WholeRing = "2.25.191147412569828771770245159889088008107.2"
@@ -73,26 +67,8 @@ type Link struct {
 	At     time.Time `json:"at,omitzero"`
 }
 
-// IsRing reports whether the peer of an association runs Osteon.
-func IsRing(c *dimse.Client) bool {
-	return c.Association().Peer().ImplClassUID == dul.ImplementationClassUID
-}
-
-// Marked returns an identifier with the private key, if the peer runs Osteon.
-func Marked(c *dimse.Client, keys *dicom.Dataset) *dicom.Dataset {
-	if IsRing(c) {
-		keys = keys.Clone()
-		keys.Set(dicom.Element{Tag: creatorTag, VR: dicom.LO, Value: []byte(creator + " ")})
-		keys.Set(dicom.Element{Tag: dossierTag, VR: dicom.UT})
-	}
-	return keys
-}
-
-// IsMarked reports whether an identifier has the private key.
-func IsMarked(keys *dicom.Dataset) bool {
-	el := keys.Get(creatorTag)
-	return el != nil && string(bytes.TrimRight(el.Value, " \x00")) == creator
-}
+// IsAsked reports whether an identifier asks for the Dossier.
+func IsAsked(keys *dicom.Dataset) bool { return remote.IsMarked(keys) && keys.Get(dossierTag) != nil }
 
 // Into writes the Dossier into an answer. It uses only ASCII, so the answer's character set does not matter.
 func (d Dossier) Into(answer *dicom.Dataset) error {
@@ -108,7 +84,7 @@ func (d Dossier) Into(answer *dicom.Dataset) error {
 			plain = fmt.Appendf(plain, `\u%04x\u%04x`, 0xd800+(r-0x10000)>>10, 0xdc00+(r-0x10000)&0x3ff)
 		}
 	}
-	answer.Set(dicom.Element{Tag: creatorTag, VR: dicom.LO, Value: []byte(creator + " ")})
+	remote.Mark(answer)
 	answer.Set(dicom.Element{Tag: dossierTag, VR: dicom.UT, Value: append(plain, " "[:len(plain)%2]...)})
 	return err
 }
@@ -116,7 +92,7 @@ func (d Dossier) Into(answer *dicom.Dataset) error {
 // read returns nil if an answer has no Dossier.
 func read(answer *dicom.Dataset) (*Dossier, error) {
 	el := answer.Get(dossierTag)
-	if el == nil || el.IsEmpty() || !IsMarked(answer) {
+	if el == nil || el.IsEmpty() || !remote.IsMarked(answer) {
 		return nil, nil
 	}
 	d := new(Dossier)
@@ -135,10 +111,12 @@ func read(answer *dicom.Dataset) (*Dossier, error) {
 // release, or does not list the study.
 func Ask(ctx context.Context, conn *remote.Conn, study string) (d *Dossier, _ error) {
 	client, err := conn.Client(ctx)
-	if err != nil || !IsRing(client) {
+	if err != nil || !remote.IsRing(client) {
 		return nil, err
 	}
-	for answer, err := range conn.Find(ctx, Marked(client, dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, study))) {
+	keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, study)
+	keys.Set(dicom.Element{Tag: dossierTag, VR: dicom.UT}) // conn adds its creator
+	for answer, err := range conn.Find(ctx, keys) {
 		var part *Dossier
 		if err == nil && answer != nil {
 			part, err = read(answer)

@@ -22,7 +22,7 @@ var whole = Dossier{
 
 func answerWith(text []byte) *dicom.Dataset {
 	answer := dicom.ItemWith()
-	answer.Set(dicom.Element{Tag: creatorTag, VR: dicom.LO, Value: []byte(creator)})
+	answer.Set(dicom.Element{Tag: 0x00090010, VR: dicom.LO, Value: []byte("OSTEON HANDOVER")})
 	answer.Set(dicom.Element{Tag: dossierTag, VR: dicom.UT, Value: text})
 	return answer
 }

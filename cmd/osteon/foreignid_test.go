@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/dul"
+)
+
+// longID does not fit a Patient ID together with a prefix and an issuer.
+var longID = strings.Repeat("7", 62)
+
+// newTwoHospitals returns a ring in which the device TEST belongs to EAST, and the file that the
+// device gets for each study.
+func newTwoHospitals(t *testing.T) (c *clinic, files []instance) {
+	c = newEmptyClinic(t)
+	for i, who := range []string{
+		"6001 EAST GINKGO^GRETA 19430506 F", "6002 WEST GINKGO^GRETA 19430506 F", "6002 EAST HAZEL^HUGO 19800808 M",
+		"60-1 FAR-WEST ELM^EDNA 19550607 F", longID + " WEST LARCH^LENA 19610203 F",
+	} {
+		c.examine(i+1, who)
+		files = append(files, examOf(t, i+1, who))
+	}
+	c.does("patient link 6001^^^EAST 6002^^^WEST --reason one", "ae add TEST --from 127.0.0.1 --issuer EAST --foreign-prefix X")
+	for i := range files {
+		var err error
+		if files[i].data, err = get(t.Context(), c.node, files[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c, files
+}
+
+func TestADeviceFindsAStudyUnderTheIDOfItsFiles(t *testing.T) {
+	t.Parallel()
+	c, files := newTwoHospitals(t)
+	wantIDsToAgree(t, c, files)
+}
+
+// A retrieval that waits for a migration takes another way through the archive.
+func TestAForeignIDHoldsDuringAMigration(t *testing.T) {
+	t.Parallel()
+	c, files := newTwoHospitals(t)
+	old, awaited := newEmptyClinic(t), examOf(t, 6, "6001 EAST GINKGO^GRETA 19430506 F")
+	old.examine(6, "6001 EAST GINKGO^GRETA 19430506 F")
+	old.does("ae add OSTEON --alias OLD --from 127.0.0.1 --allow query,retrieve")
+	hours := time.Now().Add(6*time.Hour).Format("15:04-") + time.Now().Add(7*time.Hour).Format("15:04")
+	c.does("ae add OLD --address "+old.node.DIMSE, "migrate start OLD --hours "+hours)
+	(&testRing{t: t}).eventually("the source is listed", func() bool {
+		got, _ := find(t.Context(), c.node, "STUDY", map[dicom.Tag]string{dicom.StudyInstanceUID: awaited.study})
+		return len(got) == 1
+	})
+	wantIDsToAgree(t, c, append(files, awaited))
+}
+
+// wantIDsToAgree checks that queries and retrievals use the Patient IDs in the files.
+func wantIDsToAgree(t *testing.T, c *clinic, files []instance) {
+	client, err := connect(t.Context(), c.node, append(contextFor(files[0]),
+		dul.ProposedContext{ID: 3, AbstractSyntax: dimse.PatientRootFind, TransferSyntaxes: []string{files[0].syntax}},
+		dul.ProposedContext{ID: 5, AbstractSyntax: dimse.PatientRootGet, TransferSyntaxes: []string{files[0].syntax}},
+	), dul.Role{SOPClass: files[0].class, SCP: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	patientOf := func(d *dicom.Dataset) [2]string {
+		return [2]string{d.String(dicom.PatientID), d.String(dicom.IssuerOfPatientID)}
+	}
+	filed := map[[2]string][]string{} // studies by the patient that their files name
+	for _, in := range files {
+		d, err := dicom.Decode(in.data, in.syntax, dicom.Limits{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		filed[patientOf(d)] = append(filed[patientOf(d)], in.study)
+		got, err := find(t.Context(), c.node, "STUDY", map[dicom.Tag]string{dicom.StudyInstanceUID: in.study, dicom.PatientID: "", dicom.IssuerOfPatientID: ""})
+		if err != nil || len(got) != 1 || patientOf(got[0]) != patientOf(d) {
+			t.Errorf("%s: the answer does not name %q: %v", in.study, patientOf(d), err)
+		}
+	}
+	for patient, want := range filed {
+		for _, keys := range []map[dicom.Tag]string{{dicom.PatientID: patient[0]}, {dicom.PatientID: patient[0], dicom.IssuerOfPatientID: patient[1]}} {
+			answers, err := find(t.Context(), c.node, "STUDY", keys)
+			var got []string
+			for _, d := range answers {
+				got = append(got, d.String(dicom.StudyInstanceUID))
+			}
+			if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+				t.Errorf("%q finds %v, %v; want %v", keys, got, err, want)
+			}
+		}
+		keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "PATIENT", dicom.PatientID, patient[0])
+		found := 0
+		for d, err := range client.Find(t.Context(), dimse.QueryArgs{SOPClass: dimse.PatientRootFind, Identifier: keys}) {
+			if found++; err != nil || d.String(dicom.PatientID) != patient[0] {
+				t.Errorf("%q finds another patient: %v", patient, err)
+			}
+		}
+		got, err := client.Get(t.Context(), dimse.QueryArgs{SOPClass: dimse.PatientRootGet, Identifier: keys},
+			func(context.Context, *dimse.StoreRequest) dimse.StoreResponse { return dimse.StoreResponse{} }, nil)
+		if found != 1 || err != nil || int(got.Counters.Completed) != len(want) {
+			t.Errorf("%q finds %d patients, and retrieves %+v, %v; want %d instances", patient, found, got.Counters, err, len(want))
+		}
+	}
+}
+
+func TestAFileThatComesBackUnderItsForeignIDIsTheStoredObject(t *testing.T) {
+	t.Parallel()
+	c, files := newTwoHospitals(t)
+	c.does("patient unlink 6001^^^EAST 6002^^^WEST --reason two")
+	for _, in := range files {
+		if got, err := store(t.Context(), c.node, in); err != nil || got.Status != dimse.StatusSuccess {
+			t.Errorf("%s: got %04XH %q, %v", in.study, got.Status, got.ErrorComment, err)
+		}
+	}
+	changed := files[3]
+	changed.data = slices.Clone(changed.data)
+	changed.data[len(changed.data)-1]++
+	if _, err := store(t.Context(), c.node, changed); err != nil {
+		t.Fatal(err)
+	}
+	if q := c.awaitQuestions(1, "--kind=digest"); q[0].Study != changed.study {
+		t.Errorf("the question is %+v", q[0])
+	}
+}
