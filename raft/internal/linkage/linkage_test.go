@@ -72,6 +72,9 @@ func TestVerdicts(t *testing.T) {
 		{"王^静|19650304|F", "WANG^JING|19650304|F", same},
 		{"山田^太郎|19650304|M", "YAMADA^TARO|19650304|M", same},
 		{"ﾔﾏﾀﾞ^ﾀﾛｳ|19650304|M", "やまだ^たろう|19650304|M", same},
+		{"ΠΑΠΑΣ^ΣΤΑΥΡΟΣ|19650304|M", "PAPAS^STAVROS|19650304|M", same},
+		{"Βλάχου^Ευαγγελία|19650304|F", "VLACHOU^EVANGELIA|19650304|F", same},
+		{"ΠΑΠΑΣ^ΕΥΘΥΜΙΟΣ|19650304|M", "PAPAS^EFTHYMIOS|19650304|M", same},
 		{"PHANTOM", "Phantom", same},
 	} {
 		for _, p := range [][2]string{{c[0], c[1]}, {c[1], c[0]}} {

@@ -181,13 +181,17 @@ func (n *name) tidy(list []string) []string {
 	return kept
 }
 
+// modernGreek follows ELOT 743, as passports do. The library spells these letters as in ancient Greek.
+var modernGreek = strings.NewReplacer("αυ", "av", "αύ", "av", "ευ", "ev", "εύ", "ev", "ου", "ou", "ού", "ou",
+	"γγ", "ng", "β", "v", "η", "i", "ή", "i", "υ", "y", "ύ", "y", "φ", "f", "χ", "ch")
+
 func romanized(word string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '?' || unicode.IsLetter(r) || unicode.IsDigit(r) {
 			return unicode.ToLower(r)
 		}
 		return -1
-	}, unidecode.Unidecode(word))
+	}, unidecode.Unidecode(modernGreek.Replace(strings.ToLower(word))))
 }
 
 func scriptOf(group string) (s script) {
