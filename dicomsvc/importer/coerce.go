@@ -19,8 +19,8 @@ import (
 //
 // The header is changed before it is stored, and not by a correction afterwards. An outside ID can
 // equal the ID of another local patient, who must not get the study even for a moment.
-func (r *run) coerce(o *object, at time.Time) (io.Reader, error) {
-	t, own := r.target, subjectOf(o.header)
+func (r *run) coerce(o *object, t *Target, at time.Time) (io.Reader, error) {
+	own := subjectOf(o.header)
 	change := &catalog.Amendment{At: at, PatientKey: t.key}
 	key := patientOf(o.header)
 	change.NewPatient = !admits(key, t.key) || own.PatientName != t.PatientName || own.BirthDate != t.BirthDate

@@ -70,8 +70,8 @@ func (s *Service) rewrite(o *object, req ingest.PutRequest, at time.Time,
 	if err != nil {
 		return none, err
 	}
-	r := &run{Service: s, target: to.target()}
-	if req.Body, err = r.coerce(o, at); err != nil {
+	r := &run{Service: s}
+	if req.Body, err = r.coerce(o, to.target(), at); err != nil {
 		return none, fmt.Errorf("change the patient: %w", err)
 	}
 	req.Issuer, req.TransferSyntaxUID = to.Issuer, o.syntax

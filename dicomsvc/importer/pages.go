@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/wrap"
+	"osteon/raft/catalog"
 )
 
 // storePages stores each page of a wrapped file, and sums them up in one Result. A damaged page
@@ -73,7 +74,7 @@ func (r *run) storePage(ctx context.Context, o *wrap.Object, result *Result) err
 	}
 	err = r.put(ctx, ingest.PutRequest{
 		TransferSyntaxUID: o.TransferSyntaxUID, Body: body,
-		Issuer: r.target.key.Issuer, ClaimedUID: o.SOPInstanceUID,
+		Issuer: r.target.filing(catalog.Rule{}, catalog.Traits{}).key.Issuer, ClaimedUID: o.SOPInstanceUID,
 	}, result)
 	if err == nil {
 		result.Warning = o.Warning()

@@ -67,12 +67,13 @@ func otherPerson(c catalog.Comparison) string {
 func (r *run) checkPatient(ctx context.Context, header *dicom.Dataset, held holding) (warning string, err error) {
 	own, rule := subjectOf(header), catalog.RuleOf(r.cfg.Catalog)
 	if t := r.target; t != nil {
+		isAnothers := held.study != nil && held.study.PatientKey != t.key && (t.former.ID == "" || held.study.PatientKey != t.former.PatientKey)
 		switch compared := rule.Compare(own.traits(), t.traits()); {
 		case t.key.ID == "":
 			return "", errors.New("the named study has no patient ID to file this study under; name a patient")
-		case held.study != nil && held.study.PatientKey != t.key && r.isOutside:
+		case isAnothers && r.isOutside:
 			return "", errTakenUID
-		case held.study != nil && held.study.PatientKey != t.key:
+		case isAnothers:
 			return "", errors.New("the archive has this study under another patient; move it with osteon study move")
 		case compared.IsSame():
 			return "", nil

@@ -100,8 +100,9 @@ func (r *run) dicom(ctx context.Context, u upload, result *Result) error {
 		if held.instance != nil {
 			at = held.instance.ReceivedAt
 		}
-		put.Issuer = r.target.key.Issuer
-		if put.Body, err = r.coerce(o, at); err != nil {
+		t := r.target.filing(catalog.RuleOf(r.cfg.Catalog), subjectOf(o.header).traits())
+		put.Issuer = t.key.Issuer
+		if put.Body, err = r.coerce(o, t, at); err != nil {
 			return fmt.Errorf("change the patient: %w", err)
 		}
 		put.TransferSyntaxUID = o.syntax
@@ -127,7 +128,7 @@ func (r *run) document(ctx context.Context, u upload, result *Result) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	t := r.target
+	t := r.target.filing(catalog.RuleOf(r.cfg.Catalog), catalog.Traits{})
 	o, err := wrap.New(wrap.Target{Patient: t.patient, Study: t.study, Order: t.order, Date: r.cfg.Now()}, u.Name, u.spool, u.size)
 	if err != nil {
 		return err

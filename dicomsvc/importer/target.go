@@ -24,8 +24,8 @@ type Address struct {
 	Study, Order string
 	// NoIssuer makes Patient match only the patient without an issuer.
 	NoIssuer bool
-	// Former is a patient who was merged into Patient. The files then name that one, and follow the merge. So
-	// they return if the merge is undone.
+	// Former is the patient for whom the files were sent. If that one was merged into Patient, the files name
+	// it and follow the merge. So they return if the merge is undone.
 	Former catalog.PatientKey
 }
 
@@ -39,6 +39,7 @@ type Target struct {
 	Subject
 	key                   catalog.PatientKey
 	patient, study, order *dicom.Dataset // study and order may be nil
+	former                Former
 }
 
 // An AddressError says that an Address does not name exactly one target.
@@ -111,28 +112,10 @@ func (s *Service) Resolve(ctx context.Context, p catalog.Principal, a Address) (
 	}
 	if t.study != nil {
 		err = s.uncorrect(ctx, t)
-	} else if t.order == nil && a.Former.ID != "" && a.Former != t.key {
-		err = s.nameFormer(ctx, t, a.Former)
+	} else if t.order == nil {
+		t.former, err = FormerOf(ctx, s.cfg.Catalog, a.Former, t.key)
 	}
 	return t, err
-}
-
-// nameFormer describes the target as the studies do that came under a merged ID.
-func (s *Service) nameFormer(ctx context.Context, t *Target, former catalog.PatientKey) error {
-	claims, err := s.cfg.Catalog.Claims(ctx, t.key)
-	slices.SortFunc(claims, func(a, b catalog.Claim) int { return a.First.Compare(b.First) })
-	for _, c := range claims { // one that fits the survivor may have been mistyped
-		if c.Named == former && c.Doubt.Kind == 0 && catalog.RuleOf(s.cfg.Catalog).Conflict(c.Own, c.Filed) {
-			t.key = former
-			t.patient = dicom.ItemWith(dicom.PatientID, former.ID, dicom.PatientName, c.Own.Name, dicom.PatientBirthDate, c.Own.BirthDate, dicom.PatientSex, c.Own.Sex)
-			if former.Issuer != "" {
-				t.patient.SetStrings(dicom.IssuerOfPatientID, former.Issuer)
-			}
-			t.Subject = subjectOf(t.patient)
-			break
-		}
-	}
-	return err
 }
 
 // uncorrect gives a target the traits that its study has without the corrections of its patient. These
@@ -154,6 +137,9 @@ func (s *Service) uncorrect(ctx context.Context, t *Target) error {
 		if given := catalog.TraitsOf(merged[i].PatientAttributes); given.Name != "" {
 			traits = given
 		}
+	}
+	if (claim.Moved() || claim.Named != t.key) && catalog.RuleOf(s.cfg.Catalog).Conflict(traits, claim.Filed) {
+		return nil // neither the images nor the patient are described so, and the document would raise a question
 	}
 	for i, value := range []string{traits.Name, traits.BirthDate, traits.Sex} {
 		t.study.SetStrings(identityTags[i], value)

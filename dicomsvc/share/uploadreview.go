@@ -217,9 +217,8 @@ func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to
 				return err
 			}
 			studies = slices.DeleteFunc(studies, func(uid string) bool { return u.isErased(uid) || toErase[uid] })
-			if req.To, req.SamePerson = to, a.SamePerson; a.SamePerson { // the merge of the link's patient may be wrong
-				req.To.Former = u.Patient
-			}
+			req.To, req.SamePerson = to, a.SamePerson
+			req.To.Former = u.Patient // its merge may be wrong
 			left := 0
 			err = s.importer.Accept(leased, call.Who, req, studies, a.Documents, check, func(r importer.Result) {
 				if r = u.hideErased(r); r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting {

@@ -218,10 +218,14 @@ func (h *exchangeAPI) identityFor(ctx context.Context, s outsideStudy, patient c
 	if len(came) == 1 && id.ID != "" && id.ID == s.PatientID && id.PatientKey != patient {
 		return id, nil // a correction has placed the first files, and covers the rest
 	}
-	switch id.PatientKey = patient; {
-	case s.Ours != nil && s.Ours.key == patient && s.Ours.Alike:
-		id.PatientKey = s.Ours.asked
-	case patient != s.apart && patient.ID != "":
+	if s.Ours != nil && s.Ours.key == patient && s.Ours.Alike {
+		// The study describes the patient. If the ID's own studies do not, the merge of that ID may be wrong.
+		if former, err := importer.FormerOf(ctx, h.member.Catalog(), s.Ours.asked, patient); !former.IsUnlike || err != nil {
+			return importer.Identity{PatientKey: s.Ours.asked}, err
+		}
+		return importer.Identity{PatientKey: patient}, nil
+	}
+	if id.PatientKey = patient; patient != s.apart && patient.ID != "" {
 		id.Traits, err = h.identities.Traits(ctx, patient)
 	}
 	return id, err
