@@ -78,7 +78,9 @@ type exam struct {
 	is, was        person
 	// move is the ID of the correction that last gave the study to another patient, or empty.
 	move string
-	rule catalog.Rule
+	// given is the person to whom that correction gave it.
+	given catalog.Traits
+	rule  catalog.Rule
 }
 
 func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
@@ -91,12 +93,12 @@ func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
 		return e, fmt.Errorf("study of a report: %w", err)
 	}
 	if move != nil {
-		e.move = hex.EncodeToString(move.ID[:])
+		e.move, e.given = hex.EncodeToString(move.ID[:]), catalog.TraitsOf(move.PatientAttributes)
 	}
 	if e.is, err = personOf(e.served); err == nil {
 		e.was, err = personOf(e.stored)
 	}
-	if err == nil && (move != nil || e.stored.PatientKey != e.served.PatientKey) {
+	if err == nil {
 		e.beforeMerge, err = s.beforeMerge(ctx, uid)
 	}
 	return e, err
@@ -110,8 +112,9 @@ func (s *Service) beforeMerge(ctx context.Context, uid string) (list []catalog.T
 	}
 	claims, err := s.reader().Claims(ctx, own.Patient)
 	rule := catalog.RuleOf(s.cfg.Catalog)
+	isSurvivors := !rule.Conflict(own.Own, own.Filed) // it may have got the merged ID by a typing error
 	for _, c := range claims {
-		if c.Named == own.Named && c.Doubt.Kind == 0 && !slices.Contains(list, c.Own) && !rule.Conflict(c.Own, own.Own) {
+		if c.Named == own.Named && c.Doubt.Kind == 0 && !slices.Contains(list, c.Own) && !(isSurvivors && rule.Conflict(c.Own, own.Own)) {
 			list = append(list, c.Own)
 		}
 	}
@@ -154,8 +157,14 @@ func (s *Service) eachMoved(ctx context.Context, r *catalog.Reader, uid string, 
 func changedPerson(ctx context.Context, r *catalog.Reader, v Version, e exam) (bool, error) {
 	// An ordinary move identifies an unknown patient, or gives the same person another ID.
 	isOrdinary := func(was person) bool { return e.rule.Identifies(was.traits(), e.is.traits()) }
+	// The patient may have married since the move.
+	then := e.is.traits()
+	if e.rule.Same(e.given, then) {
+		then = e.given
+	}
 	// A curator has said that a description which said too little is the patient's.
-	isConfirmed := e.stored.PatientKey == e.served.PatientKey && !e.rule.Conflict(e.was.traits(), e.is.traits())
+	isConfirmed := e.stored.PatientKey == e.served.PatientKey && !e.rule.Conflict(e.was.traits(), then) ||
+		e.rule.Identifies(e.was.traits(), then)
 	study := e.served.StudyInstanceUID
 	for _, series := range slices.Compact(v.Series()) {
 		for in, err := range r.Served(ctx, study, series) {
