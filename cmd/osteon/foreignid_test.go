@@ -84,6 +84,12 @@ func wantIDsToAgree(t *testing.T, c *clinic, files []instance) {
 		}
 	}
 	for patient, want := range filed {
+		if isHash := len(patient[0]) > 32; isHash {
+			if got, err := find(t.Context(), c.node, "STUDY", map[dicom.Tag]string{dicom.PatientID: patient[0]}); err == nil {
+				t.Errorf("a query by a hash is not refused, and finds %d studies", len(got))
+			}
+			continue
+		}
 		for _, keys := range []map[dicom.Tag]string{{dicom.PatientID: patient[0]}, {dicom.PatientID: patient[0], dicom.IssuerOfPatientID: patient[1]}} {
 			answers, err := find(t.Context(), c.node, "STUDY", keys)
 			var got []string
@@ -112,7 +118,6 @@ func wantIDsToAgree(t *testing.T, c *clinic, files []instance) {
 func TestAFileThatComesBackUnderItsForeignIDIsTheStoredObject(t *testing.T) {
 	t.Parallel()
 	c, files := newTwoHospitals(t)
-	c.does("patient unlink 6001^^^EAST 6002^^^WEST --reason two")
 	for _, in := range files {
 		if got, err := store(t.Context(), c.node, in); err != nil || got.Status != dimse.StatusSuccess {
 			t.Errorf("%s: got %04XH %q, %v", in.study, got.Status, got.ErrorComment, err)
@@ -127,4 +132,12 @@ func TestAFileThatComesBackUnderItsForeignIDIsTheStoredObject(t *testing.T) {
 	if q := c.awaitQuestions(1, "--kind=digest"); q[0].Study != changed.study {
 		t.Errorf("the question is %+v", q[0])
 	}
+	c.awaitQuestions(1, "--kind=patient") // the changed file also has another ID
+	c.does("patient unlink 6001^^^EAST 6002^^^WEST --reason two")
+	for _, in := range files { // one of them now names another person
+		if _, err := store(t.Context(), c.node, in); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.awaitQuestions(2, "--kind=patient")
 }

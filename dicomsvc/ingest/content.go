@@ -90,14 +90,17 @@ func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *co
 }
 
 // foreignDigest returns the digest that a version has when it leaves under the Patient ID in header.
-// It takes the ID from there, because links may have changed since, and a device may send under
-// another title than it receives.
+// It takes the ID from there, because a device may send under another title than it receives. The digest
+// is zero if that ID is not the patient's.
 func (s *Service) foreignDigest(ctx context.Context, l *catalog.Located, header *dicom.Dataset) (digest [sha256.Size]byte, err error) {
 	shown, err := s.cfg.Catalog.Shown(ctx, l.Instance.Version)
 	if err != nil {
 		return digest, err
 	}
 	to := catalog.PatientKey{ID: header.String(dicom.PatientID), Issuer: header.String(dicom.IssuerOfPatientID)}
+	if isOwn, err := s.cfg.Finder.MayLeaveAs(ctx, shown.Whose.Patient, to); !isOwn || err != nil {
+		return digest, err
+	}
 	return digestOf(ctx, s.cfg.Source, retrieve.ForReceiver(s.cfg.Source, s.cfg.Source.Shown(shown, false), to))
 }
 

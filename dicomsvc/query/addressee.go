@@ -120,12 +120,14 @@ func (a *Addressee) WidenSelection(ctx context.Context, s Selection, issuer stri
 		return s, err
 	}
 	s.PatientIDs, s.Issuer = idsOf(patients), ""
-	if len(s.StudyInstanceUIDs) == 0 {
-		s.Filter = func(in *retrieve.Instance) bool {
-			to, _, err := a.patientFor(ctx, in.ShownIn(), in.Whose())
-			// An instance that is left out after an error would go unnoticed.
-			return slices.Contains(patients, in.Whose().Patient) && (to.ID == asked || err != nil)
+	isNamed := len(s.StudyInstanceUIDs) > 0
+	s.Filter = func(in *retrieve.Instance) bool {
+		if isNamed {
+			return slices.Contains(patients, in.Whose().Patient) || in.Whose().Stray
 		}
+		to, _, err := a.patientFor(ctx, in.ShownIn(), in.Whose())
+		// An instance that is left out after an error would go unnoticed.
+		return slices.Contains(patients, in.Whose().Patient) && (to.ID == asked || err != nil)
 	}
 	return s, nil
 }
@@ -136,13 +138,13 @@ func (a *Addressee) behind(ctx context.Context, asked catalog.PatientKey, withLi
 	if !a.rewrites() || asked.ID == "" {
 		return nil, nil
 	}
-	patients, err := a.unprefixed(ctx, asked.ID)
+	patients, err := a.unprefixed(asked.ID)
 	patients = slices.DeleteFunc(patients, func(k catalog.PatientKey) bool { return asked.Issuer != "" && k.Issuer != asked.Issuer })
 	own := catalog.PatientKey{ID: asked.ID, Issuer: a.ae.Issuer}
 	if err != nil || asked.Issuer != "" && asked != own {
 		return patients, err
 	}
-	if withLinks && a.finder.identities != nil {
+	if (withLinks || len(patients) > 0) && a.finder.identities != nil {
 		linked, err := a.finder.identities.Linked(ctx, own)
 		if err != nil {
 			return nil, err
@@ -160,8 +162,8 @@ func (a *Addressee) behind(ctx context.Context, asked catalog.PatientKey, withLi
 }
 
 // unprefixed returns the patients for whom prefixed gives id. Issuers and IDs can contain dashes,
-// so there may be several.
-func (a *Addressee) unprefixed(ctx context.Context, id string) (keys []catalog.PatientKey, _ error) {
+// so there may be several. It refuses a hash, which has no index.
+func (a *Addressee) unprefixed(id string) (keys []catalog.PatientKey, _ error) {
 	rest, isPrefixed := strings.CutPrefix(id, a.ae.ForeignPrefix)
 	if !isPrefixed || a.ae.ForeignPrefix == "" {
 		return nil, nil
@@ -174,19 +176,7 @@ func (a *Addressee) unprefixed(ctx context.Context, id string) (keys []catalog.P
 	if sum, err := hex.DecodeString(rest); err != nil || len(sum) != idHashBytes {
 		return keys, nil
 	}
-	r, done, err := a.finder.backlog.Reader()
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	for m, err := range r.Quality().Search(ctx, catalog.Principal{}, &catalog.Query{Level: catalog.LevelPatient}) { // a hash has no index
-		if err != nil {
-			return nil, err
-		} else if a.prefixed(m.PatientKey) == id {
-			return []catalog.PatientKey{m.PatientKey}, nil
-		}
-	}
-	return nil, nil
+	return nil, fmt.Errorf("%w: this Patient ID stands for a longer one; ask by Study Instance UID or by name", status.ErrLimit)
 }
 
 // ownID returns the ID that a study's patient has at the device's hospital, or zero. A study in question
@@ -202,14 +192,18 @@ func (a *Addressee) ownID(ctx context.Context, study string, from catalog.Patien
 	}
 	linked, err := identities.Linked(ctx, from)
 	if i := slices.IndexFunc(linked, func(k catalog.PatientKey) bool { return k.Issuer == a.ae.Issuer }); i >= 0 {
-		if study == "" {
-			return linked[i], nil
-		}
 		r, done, err := a.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
 		if err != nil {
 			return own, err
 		}
 		defer done()
+		if study == "" { // the patient would have the name of a study in question
+			claims, err := r.Claims(ctx, from)
+			if err != nil || len(claims) > 0 && !slices.ContainsFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Kind == 0 }) {
+				return own, err
+			}
+			return linked[i], nil
+		}
 		if isQuestioned, err := identities.Questioned(ctx, r, study); err != nil && !status.IsNotFound(err) { // a migration awaits it
 			return own, err
 		} else if !isQuestioned {
@@ -231,5 +225,19 @@ func (a *Addressee) prefixed(key catalog.PatientKey) string {
 	if id := a.ae.ForeignPrefix + key.Issuer + "-" + key.ID; utf8.RuneCountInString(id) <= idRunesMax {
 		return id
 	}
-	return fmt.Sprintf("%s%.*X", a.ae.ForeignPrefix, idHashBytes, sha256.Sum256(fmt.Appendf(nil, "%q %q", key.Issuer, key.ID)))
+	return a.ae.ForeignPrefix + hashOf(key)
+}
+
+func hashOf(key catalog.PatientKey) string {
+	return fmt.Sprintf("%.*X", idHashBytes, sha256.Sum256(fmt.Appendf(nil, "%q %q", key.Issuer, key.ID)))
+}
+
+// MayLeaveAs reports whether some device can get a patient's studies under another key.
+func (f *Finder) MayLeaveAs(ctx context.Context, patient, to catalog.PatientKey) (bool, error) {
+	isPrefixed := strings.HasSuffix(to.ID, patient.Issuer+"-"+patient.ID) || strings.HasSuffix(to.ID, hashOf(patient))
+	if isOwn := to.Issuer == patient.Issuer && (to.ID == patient.ID || isPrefixed); isOwn || f.identities == nil {
+		return isOwn, nil
+	}
+	linked, err := f.identities.Linked(ctx, patient)
+	return slices.Contains(linked, to), err
 }
