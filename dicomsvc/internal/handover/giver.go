@@ -93,8 +93,11 @@ func (g Giver) addLinks(ctx context.Context, p catalog.Principal, study *catalog
 }
 
 // Whole returns the Dossier of WholeRing. It keeps to the view of p.
-func (g Giver) Whole(ctx context.Context, p catalog.Principal) (d Dossier, _ error) {
-	if err := g.Guard.Authorize(ctx, p, access.Query); err != nil {
+func (g Giver) Whole(ctx context.Context, p catalog.Principal) (d Dossier, err error) {
+	call, err := g.Guard.Begin(p, access.Query)
+	call.Operation = "list hidden studies for another ring"
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
 		return d, err
 	}
 	reach := g.Finder.Reach(p, access.Query)
@@ -123,6 +126,7 @@ func (g Giver) Whole(ctx context.Context, p catalog.Principal) (d Dossier, _ err
 				return d, err
 			}
 			d.Hidden, d.HiddenHeld = d.Hidden+1, d.HiddenHeld+min(len(holds), 1)
+			call.Show(ctx, uid, all.PatientKey)
 			d.HiddenStudies = append(d.HiddenStudies, uid)
 		}
 	}

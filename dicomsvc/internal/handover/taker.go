@@ -124,7 +124,18 @@ func (t Taker) After(ctx context.Context, c Copy) error {
 	if err != nil || slices.ContainsFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Kind != 0 }) {
 		return err // this ring does not know yet whose the ID is
 	}
+	if isMoved, err := t.isElsewhere(ctx, c.Study, patient); isMoved || err != nil {
+		return err
+	}
 	return errors.Join(t.link(ctx, c, patient), t.merge(ctx, c, patient))
+}
+
+// isElsewhere reports whether a study is not under the patient whom its source lists. That ID may be another
+// person's here, who must not get the links and the former IDs.
+func (t Taker) isElsewhere(ctx context.Context, study string, listed catalog.PatientKey) (bool, error) {
+	claim, err1 := t.Catalog.Claim(ctx, study)
+	survivor, err2 := t.Catalog.Survivor(ctx, listed)
+	return claim.Patient != survivor, errors.Join(err1, err2)
 }
 
 func (t Taker) claimOf(ctx context.Context, study string) (catalog.Claim, error) {
@@ -294,7 +305,10 @@ func Gaps(ctx context.Context, r *catalog.Reader, identities *identity.Service, 
 			note(false, false, "%d instances stay at the source, which has rejected them: %s", absent, catalog.ReasonOf(code))
 		}
 	}
-	if identities == nil || slices.Contains(c.Dossier.Lacks, "links") {
+	if claim.Patient != survivor && len(c.Dossier.Links)+len(c.Dossier.Former) > 0 {
+		note(false, false, "the patient's links and former IDs stay at the source, because the study has another patient here")
+	}
+	if identities == nil || slices.Contains(c.Dossier.Lacks, "links") || claim.Patient != survivor {
 		return gaps, err
 	}
 	links, err1 := linkGaps(ctx, r, identities, c, listed)
@@ -309,7 +323,9 @@ func (c Copy) again() string { return fmt.Sprintf("osteon ae fetch %s %s", c.Sou
 func (c Copy) ids(patient catalog.PatientKey) []catalog.PatientKey {
 	keys := []catalog.PatientKey{patient}
 	for _, l := range c.Dossier.Former {
-		keys = append(keys, l.key(c, patient))
+		if !catalog.PlaceholderID(l.ID) { // an earlier release may have merged one
+			keys = append(keys, l.key(c, patient))
+		}
 	}
 	return keys
 }
