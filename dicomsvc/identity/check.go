@@ -120,7 +120,7 @@ func (s *Service) walkForNewRule(ctx context.Context, saved catalog.Checked) (ca
 	if err != nil && !status.IsNotFound(err) {
 		return saved, err
 	}
-	if was >= setting.IdentityRuleVersion || !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+	if max(was, -was) >= setting.IdentityRuleVersion || !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
 		return saved, nil
 	}
 	saved.Walk, saved.Study = catalog.WalkAfterUpgrade, ""
@@ -155,10 +155,15 @@ func (s *Service) checkStudy(ctx context.Context, uid string, instances bool) er
 	if len(list) == 0 || err != nil {
 		return err
 	}
-	if instances {
-		err = s.askAboutStrays(ctx, uid)
-	}
 	claim := list[0].Claim
+	if d := claim.Doubt; d.Kind == 0 && !d.At.IsZero() && d.At.Before(claim.First) { // a backup has accepted it
+		if rule, _ := setting.IdentityRule.Get(s.cfg.Catalog); rule < 0 {
+			err = s.doubtRenamed(ctx, uid)
+		}
+	}
+	if instances {
+		err = errors.Join(err, s.askAboutStrays(ctx, uid))
+	}
 	return errors.Join(err, s.checkLinks(ctx, claim.Patient), s.review(ctx, claim.Patient, claim.Named))
 }
 
@@ -322,7 +327,14 @@ func (s *Service) checkLinks(ctx context.Context, key catalog.PatientKey) error 
 		if !slices.Contains(vouched, e.from) || !outside(e) {
 			continue
 		}
-		d, found, err := s.strangers(ctx, g.members[:1], reached(e.to, told, outside), e.isTaken())
+		beyond := reached(e.to, told, outside)
+		d, found, err := s.strangers(ctx, g.members[:1], beyond, e.isTaken())
+		if found && err == nil && e.from != key {
+			// If the message fits the patient whom it named, the stranger came by the curator's link.
+			named, err1 := s.Traits(ctx, e.from)
+			_, isUnproven, err2 := s.strangers(ctx, []catalog.PatientKey{e.from}, beyond, true)
+			found, err = isUnproven || !s.Rule().Knows(named), errors.Join(err1, err2)
+		}
 		if found && err == nil {
 			if err = s.Raise(ctx, d); err == nil {
 				err = s.write(ctx, s.cfg.Ring.AsSystem(), Change{Why: "The link led to another person."}, e.Patients, true)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
@@ -15,8 +16,13 @@ import (
 // isVouchedFor reports whether a person, a message or earlier evidence has given a study to its patient.
 func isVouchedFor(v Verdict) bool {
 	c := v.Claim
-	return v.isVouched || c.Moved() || c.ByPerson || c.Own != c.Filed || c.Named != c.Patient || c.Doubt.Kind == 0 && !c.Doubt.At.IsZero()
+	return v.isVouched || c.Moved() || c.ByPerson || c.Own != c.Filed || c.Named != c.Patient ||
+		c.Doubt.Kind == 0 && !c.Doubt.At.IsZero() && !c.Doubt.At.Equal(byDefault)
 }
+
+// byDefault dates the acceptance of a study that only has no rival left. That is no evidence, so the contest
+// begins again if the rival comes back.
+var byDefault = time.Unix(0, 2).UTC()
 
 // A party is the studies of one side, with the earliest exam and the first arrival among them.
 type party struct {
@@ -82,7 +88,7 @@ func (s *Service) Vacated(ctx context.Context, key catalog.PatientKey) error {
 			return nil
 		}
 		left.add(c)
-		commands = append(commands, catalog.Doubt{Study: c.Doubt.Study, Move: c.Doubt.Move})
+		commands = append(commands, catalog.Doubt{Study: c.Doubt.Study, Move: c.Doubt.Move, At: byDefault})
 	}
 	return s.propose(ctx, commands...)
 }

@@ -104,8 +104,14 @@ func (f *finder) proposalsFor(ctx context.Context, key catalog.PatientKey) (list
 		return nil, err
 	}
 	found := map[catalog.PatientKey]proposal{}
-	for _, block := range [][]catalog.Lookalike{born, named} {
-		among := countPatients(block) - 1
+	namesakes := countPatients(named)
+	if namesakes > rareNameMax { // a frequent name is no evidence without the birth date or a number
+		named = slices.DeleteFunc(named, func(l catalog.Lookalike) bool {
+			return !f.sharesNumber(key, l.Patient, own, profile{l.Traits, l.OtherIDs()})
+		})
+	}
+	for i, block := range [][]catalog.Lookalike{born, named} {
+		among := []int{countPatients(born), namesakes}[i] - 1
 		for _, l := range block {
 			if _, isFound := found[l.Patient]; isFound || l.Patient == key {
 				continue
@@ -133,7 +139,7 @@ func (f *finder) proposalsFor(ctx context.Context, key catalog.PatientKey) (list
 	isAmbiguous := func(issuer string) bool { return issuer != "" && issuers[issuer] > 1 || issuers[issuer] > 2 }
 	for _, other := range slices.SortedFunc(maps.Keys(found), compare) {
 		p := found[other]
-		p.isSure = p.evidence.IsCertain() && !isAmbiguous(key.Issuer) && !isAmbiguous(other.Issuer) && countPatients(named) <= rareNameMax
+		p.isSure = p.evidence.IsCertain() && !isAmbiguous(key.Issuer) && !isAmbiguous(other.Issuer) && namesakes <= rareNameMax
 		list = append(list, p)
 	}
 	return list, nil

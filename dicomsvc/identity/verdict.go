@@ -167,7 +167,13 @@ func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdic
 		ids, err := s.Linked(ctx, named)
 		sameID := named.ID == "" || catalog.SameID(named, c.Named) || slices.Contains(ids, c.Patient)
 		rule := s.Rule()
-		if err != nil || !rule.Knows(ordered) || sameID && !(rule.Conflict(ordered, c.Own) && rule.Conflict(ordered, c.Filed)) {
+		isOwn := sameID && !(rule.Conflict(ordered, c.Own) && rule.Conflict(ordered, c.Filed))
+		if sameID && !isOwn && err == nil { // the order may have a name that the registry has changed since
+			var now catalog.Traits
+			now, err = s.registered(ctx, r, c.Patient)
+			isOwn = rule.Knows(now) && rule.Same(ordered, now) && !rule.Conflict(now, c.Own)
+		}
+		if err != nil || !rule.Knows(ordered) || isOwn {
 			if v.isOpen && named.ID != "" && sameID && c.Named == c.Patient {
 				*v = Verdict{Claim: c, Patient: c.Patient, isVouched: true}
 			}

@@ -62,10 +62,12 @@ func (w *witnesses) hear(t catalog.Traits) hearing {
 }
 
 // cameAlike reports whether an accepted study came under the same ID and description as c. If somebody has
-// vouched for quite another description, a variant of it will do.
+// vouched for quite another description, a variant of it will do, unless that conflicts with another.
 func (w *witnesses) cameAlike(c catalog.Claim) bool {
-	return slices.ContainsFunc(c.Forerunners(w.studies), func(other catalog.Claim) bool {
-		return (other.Own == c.Own || w.rule.Conflict(other.Own, other.Filed)) && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
+	forerunners := c.Forerunners(w.studies)
+	mayBeTwin := slices.ContainsFunc(forerunners, func(other catalog.Claim) bool { return w.rule.Conflict(c.Own, other.Own) })
+	return slices.ContainsFunc(forerunners, func(other catalog.Claim) bool {
+		return (other.Own == c.Own || !mayBeTwin && w.rule.Conflict(other.Own, other.Filed)) && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
 	})
 }
 

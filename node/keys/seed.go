@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"osteon/node/member"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -41,6 +42,11 @@ func (s *Seed) CreateVault(cfg vault.Config) (*vault.Vault, error) { return s.ba
 
 // Apply proposes the backup's decisions, and turns on the automatic key backup if asked to.
 func (s *Seed) Apply(ctx context.Context, m *member.Member) error {
+	if s.cfg.Backup != nil { // a backup that knows the rule replaces this value
+		if err := m.Do(ctx, m.System(), setting.IdentityRule.Put(-setting.IdentityRuleVersion)); err != nil {
+			return err
+		}
+	}
 	err := s.backup.restore(ctx, m)
 	if err == nil && s.cfg.Backup != nil && s.cfg.RestoreAudit != nil {
 		err = s.cfg.RestoreAudit(ctx, m, s.backup.rest, &s.backup.done)

@@ -209,6 +209,9 @@ func (s *state) bringInLine(r *CorrectionRecord) error {
 		if err != nil {
 			return err
 		}
+		if r.Kind == MergePatient {
+			s.regrouped = append(s.regrouped, r.Patient, at)
+		}
 		if r.Kind == MergePatient && !r.Undone() { // living leads to the other patient already
 			if studies, err = s.studiesOf(r.Patient); err != nil {
 				return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -121,12 +122,17 @@ func (s *state) isUnproven(c Claim, patient *patientRow, _ bool) (bool, error) {
 		found[s.relate(c.own, other.filed)], isFirst = true, isFirst && other.Named != c.Named
 	}
 	// A sender who has not heard of a correction describes the patient as the earlier studies did.
+	// A variant will not do if it conflicts with one of them, because it may then fit a twin.
+	forerunners := c.Forerunners(others)
+	mayBeTwin := sync.OnceValue(func() bool {
+		return slices.ContainsFunc(forerunners, func(other Claim) bool { return s.relate(c.own, other.own) == inConflict })
+	})
 	cameAlike := func(other Claim) bool {
-		return (other.Own == c.Own || !found[inConflict] || s.relate(other.own, other.filed) == inConflict) &&
+		return (other.Own == c.Own || !found[inConflict] || s.relate(other.own, other.filed) == inConflict && !mayBeTwin()) &&
 			s.relate(likeness{stated: c.Exam()}, likeness{stated: other.Exam()}) == onePerson
 	}
 	switch {
-	case found[onePerson] && !found[inConflict], isFirst && c.ByPerson, slices.ContainsFunc(c.Forerunners(others), cameAlike):
+	case found[onePerson] && !found[inConflict], isFirst && c.ByPerson, slices.ContainsFunc(forerunners, cameAlike):
 		return false, nil
 	case found[inConflict] || !isRenamed:
 		return found[inConflict], nil

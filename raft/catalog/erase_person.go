@@ -201,6 +201,11 @@ func (e *erasure) spares(uid string, study *studyRow) (string, error) {
 		return "", nil
 	}
 	if study == nil {
+		if e.unmerged && e.hasVerdicts() { // another erasure may have come first
+			if gone, err := e.entombed([]string{uid}); gone || err != nil {
+				return "", err
+			}
+		}
 		if e.unmerged {
 			return keptChanged, nil
 		}
@@ -234,6 +239,11 @@ func (e *erasure) hasChanged(study *studyRow) (bool, error) {
 	}
 	if row == nil && !e.r.OfPerson {
 		return false, nil
+	}
+	if e.merged && e.hasVerdicts() { // the merge may have ended a doubt, as if the study were the patient's
+		if c, err := e.rulings().claim(study); err != nil || !c.Moved() && c.Doubt.Kind == 0 && e.mayFollow(c.Doubt.At, e.r.At) {
+			return true, e.fault(err)
+		}
 	}
 	same, err := e.rulings().samePerson(was.patient, likenessOf(was.names, was.patientSet), study)
 	return !same, err

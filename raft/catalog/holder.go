@@ -63,6 +63,30 @@ func (c rulings) samePerson(id PatientKey, was likeness, study *studyRow) (bool,
 	return living == study.patient && (r == onePerson || r == identified), err
 }
 
+// isHolders is samePerson, except that a merged patient may have married since. It then compares the holder
+// with each name that the survivor has had.
+func (v *view) isHolders(h Holder, study *studyRow) (bool, error) {
+	c, id, was := v.rulings(), h.Patient, likeness{stated: Exam{Traits: h.Traits}}
+	for after := uint64(0); ; {
+		if same, err := c.samePerson(id, was, study); same || err != nil {
+			return same, err
+		}
+		merge, err := c.nextPatient(id, nil, after)
+		if merge == nil || err != nil {
+			return false, err
+		}
+		edits, err := c.of(appendPatientTarget(nil, merge.To))
+		set := merge.PatientAttributes
+		for ; v.relate(was, likenessOf(nil, set)) != onePerson; edits = edits[1:] {
+			if len(edits) == 0 || edits[0].Kind != CorrectPatient || err != nil {
+				return false, err
+			}
+			set = overlaid(set, edits[0].PatientAttributes)
+		}
+		id, was, after = merge.To, likenessOf(nil, set), merge.Number
+	}
+}
+
 // StillHolds reports whether all that a study shows is still h's. It is true for a study that is gone.
 func (r *Reader) StillHolds(ctx context.Context, uid string, h Holder) (holds bool, err error) {
 	err = r.read(ctx, func(v *view) error {
@@ -70,7 +94,7 @@ func (r *Reader) StillHolds(ctx context.Context, uid string, h Holder) (holds bo
 		if holds = true; study == nil || err != nil {
 			return err
 		}
-		if holds, err = v.rulings().samePerson(h.Patient, likeness{stated: Exam{Traits: h.Traits}}, study); !holds || err != nil {
+		if holds, err = v.isHolders(h, study); !holds || err != nil {
 			return err
 		}
 		moved, err := v.movedInto(uid, "")

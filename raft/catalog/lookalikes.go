@@ -10,8 +10,11 @@ import (
 
 // This file finds the patients who may be one person under two IDs.
 
-// lookalikesMax bounds the studies that are read for one name or one birth date. More have a placeholder.
+// lookalikesMax bounds the studies that are read for one patient or one birth date. More have a placeholder.
 const lookalikesMax = 2000
+
+// namedAlikeMax is the bound for a name. That many studies show that the name is frequent.
+const namedAlikeMax = 400
 
 // A Lookalike is a patient as one served study describes them.
 type Lookalike struct {
@@ -70,11 +73,12 @@ func LookalikesOf(ctx context.Context, r *Reader, patient PatientKey) ([]Lookali
 func NamedAlike(ctx context.Context, r *Reader, name string) (_ []Lookalike, err error) {
 	l, short := lookalikes{seen: map[Lookalike]bool{}}, ShortName(name)
 	visit := func(study *studyRow) (bool, error) {
-		return l.add(study, func(t Traits) bool { return ShortName(t.Name) == short })
+		_, err := l.add(study, func(t Traits) bool { return ShortName(t.Name) == short })
+		return l.read < namedAlikeMax, err
 	}
 	err = r.read(ctx, func(v *view) (err error) {
 		for _, in := range shortNameRanges(plainLetters(short)) {
-			if short != "" && l.read < lookalikesMax && err == nil {
+			if short != "" && l.read < namedAlikeMax && err == nil {
 				_, err = v.eachIndexed(plan{at: 1}, in, visit)
 			}
 		}

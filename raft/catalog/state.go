@@ -15,6 +15,9 @@ import (
 // changed since. Nothing is written to base. After a read fault all reads fail with the same
 // error. It belongs to one goroutine.
 type state struct {
+	// regrouped lists the patients of the merges that were made or undone, for a Watcher.
+	regrouped []PatientKey
+
 	base   pebble.Reader
 	lookup map[table]*pebble.Iterator // over base, see find
 	sealed *sealedIndex               // through get

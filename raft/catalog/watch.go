@@ -20,6 +20,8 @@ type Touched struct {
 	Asked map[QCItem]struct{}
 	// Doubts holds the keys of WorkDoubt records.
 	Doubts map[string]struct{}
+	// Regrouped holds the patients of merges. Their doubted studies do not change, but may go to another question.
+	Regrouped []PatientKey
 }
 
 // A Watcher collects what this node's commits touch. It is safe for concurrent use.
@@ -55,10 +57,11 @@ func (w *Watcher) note(s *state) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	t := &w.touched
-	if t.All || s == nil || len(t.Studies)+len(t.Asked)+len(t.Doubts) > touchedMax {
+	if t.All || s == nil || len(t.Studies)+len(t.Asked)+len(t.Doubts)+len(t.Regrouped) > touchedMax {
 		*t = Touched{All: true}
 		return
 	}
+	t.Regrouped = append(t.Regrouped, s.regrouped...)
 	for uid := range s.studies {
 		t.Studies[uid] = struct{}{}
 	}

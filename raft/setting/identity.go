@@ -9,6 +9,7 @@ const IdentityRuleVersion = 1
 var (
 	// Placeholders holds the names and birth dates that the hospital gives to unidentified patients.
 	Placeholders = Key[catalog.Placeholders]{catalog.SettingPlaceholders, record[catalog.Placeholders]()}
-	// IdentityRule is the version of the rule for which the ring has begun to check all studies.
+	// IdentityRule is the version of the rule for which the ring has begun to check all studies. It is
+	// negative in a ring that was made from the backup of an earlier rule. That ring checks them as they arrive.
 	IdentityRule = Key[int]{"identity/rule", record[int]()}
 )

@@ -30,7 +30,7 @@ func must[T any](v T, err error) T {
 func ask(t *testing.T, n *nodetest.Node, from, to int) {
 	var items []catalog.AddItem
 	for i := 2 * from; i < 2*to; i++ {
-		name := fmt.Sprintf("%cA%cE%c", 'A'+i/2%26, 'A'+i/52%26, 'A'+i/1352%26) + []string{"OAK^OLIVE", "HAZEL^HUGO"}[i%2]
+		name := []string{"OAK^OLIVE", "HAZEL^HUGO"}[i%2]
 		who := dicom.ItemWith(dicom.PatientName, name, dicom.PatientSex, "FM"[i%2:][:1],
 			dicom.PatientBirthDate, time.Date(1930+i%2, 2, 2+i/2%30000, 0, 0, 0, 0, time.UTC).Format("20060102"))
 		uid := fmt.Sprint("1.2.", i)

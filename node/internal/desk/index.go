@@ -54,10 +54,12 @@ type patient struct {
 
 func (e *entry) key() string {
 	if p := e.about[0].patient; e.item.Kind == catalog.QCIdentity && !catalog.PlaceholderID(p.ID) {
-		return p.ID + "\x00" + p.Issuer
+		return keyOf(p)
 	}
 	return e.id
 }
+
+func keyOf(p catalog.PatientKey) string { return p.ID + "\x00" + p.Issuer }
 
 func oldestFirst(a, b *question) int {
 	return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.entries[0].id, b.entries[0].id))
@@ -156,6 +158,11 @@ func (u updater) update(ctx context.Context) (err error) {
 		return u.readAll(ctx)
 	}
 	ctx = context.WithoutCancel(ctx) // or a caller who leaves would cause a reading of all
+	for _, patient := range touched.Regrouped {
+		for _, e := range cmp.Or(u.questions[keyOf(patient)], &question{}).entries {
+			touched.Studies[e.item.StudyInstanceUID] = struct{}{}
+		}
+	}
 	for uid := range touched.Studies {
 		err = errors.Join(err, u.readStudy(ctx, uid))
 	}
