@@ -116,7 +116,8 @@ func (w *world) changeID() *study {
 	w.tell("An A47 changes %s to %s.", c, next)
 	w.message(c.issuer, "ADT^A47", pid(next, p), "MRG|"+c.String())
 	w.confirmMessage(c)
-	c.into, next.name = next, p.name()
+	w.join(c, next)
+	next.name = p.name()
 	return w.studyOf(p)
 }
 
@@ -169,7 +170,7 @@ func (w *world) order() *study {
 }
 
 func (w *world) waiting() []*study {
-	return where(w.studies, func(s *study) bool { return len(s.items) == 0 && !s.person.erased })
+	return where(w.studies, func(s *study) bool { return s.ordered && len(s.items) == 0 && !s.person.erased })
 }
 
 func (w *world) scan() *study {
@@ -215,7 +216,12 @@ func (w *world) report() *study {
 		w.noteKinds() // the report waits only until the scan
 		w.scanAs(s)
 	}
-	w.await("the report is filed", func() bool { return strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, it.token) })
+	// Under a wrong merge, a poor description of the images may be all that is known of the person.
+	it.mayWait = s.person.mistakenFor != nil && !s.said.proves(s.person) &&
+		slices.ContainsFunc(w.questions(), func(q question) bool { return q.Kind == "report-of-stranger" })
+	w.await("the report is filed in "+s.uid, func() bool {
+		return it.mayWait || strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, it.token)
+	})
 	return s
 }
 
@@ -254,7 +260,7 @@ func (w *world) migrate() *study {
 	for _, p := range people[:min(len(people), 4)] {
 		c := p.newChart(fmt.Sprint(7100+p.n), "OLD")
 		s := w.newStudy(p, c)
-		c.join()
+		w.join(c, p.home)
 		s.old, s.accession = true, "OLD"+s.accession
 		w.outside.with(func() { w.outside.old = append(w.outside.old, image(w.newItem(s), s.said, c)) })
 		right, wrong = right+c.id+","+p.home.id+","+p.home.issuer+"\n", wrong+c.id+",NULL,NORTH\n"
@@ -296,7 +302,7 @@ func (w *world) correct(c object, touched func(*study) bool) int {
 
 func (w *world) mergeByHand(from, to *chart) {
 	from.merge = w.correct(object{"kind": "patient merge", "patient": from.String(), "to": to.String()}, func(s *study) bool { return s.chart() == from && !s.doubted() })
-	from.into = to
+	w.join(from, to)
 }
 
 func (w *world) hasStudy(c *chart) bool {
@@ -309,14 +315,13 @@ func (w *world) merge() *study {
 	if (w.coin() || c.issuer == "") && w.hasStudy(c) {
 		w.tell("A curator merges %s into %s.", c, p.home)
 		w.mergeByHand(c, p.home)
-		c.join()
 		return w.studyOf(p)
 	}
 	event := one(w, []string{"A18", "A34", "A36", "A40"})
 	w.tell("An %s merges %s into %s.", event, c, p.home)
 	if w.message(c.issuer, "ADT^"+event, pid(p.home, p), "MRG|"+c.String()); !w.isHeldUp(p) {
 		w.confirmMessage(c)
-		c.join()
+		w.join(c, p.home)
 		p.home.name = p.name()
 	}
 	return w.studyOf(p)
@@ -447,7 +452,7 @@ func (w *world) askErasure() *study {
 		}
 		return nil
 	}
-	r := &request{merged: w.mergedWith(p), studies: w.stored(func(s *study) bool { return s.chart() == p.home })}
+	r := &request{at: w.next(), studies: w.stored(func(s *study) bool { return s.chart() == p.home })}
 	r.doubted = where(r.studies, (*study).doubted)
 	r.strays = where(slices.Collect(maps.Values(w.items)), func(it *item) bool { return it.chart != nil && it.chart.now() == p.home })
 	if len(listed) != len(r.studies) {
@@ -464,6 +469,15 @@ func (w *world) carryOut() *study {
 	w.discardDiscs(p, nil)
 	w.tell("The erasure of %s is carried out.", p.home)
 	w.approve(r.id)
+	for _, s := range r.studies { // under a wrong merge, the archive may follow the curator or wait for its answer
+		if slices.ContainsFunc(s.items, func(it *item) bool { return it.asked }) && w.ask(root, "GET /api/v1/studies/"+s.uid, nil).code == http.StatusOK {
+			r.doubted = append(r.doubted, s)
+		}
+	}
+	open := w.questions()
+	r.strays = where(r.strays, func(it *item) bool {
+		return !it.isVague || !slices.ContainsFunc(open, func(q question) bool { return q.SOPInstanceUID == it.series+".1" })
+	})
 	w.checkErasure(p, r, w.erase(p))
 	return nil
 }

@@ -25,10 +25,6 @@ func (w *world) fetchOutside() *study {
 
 	found := w.do(root, "POST /ae/OLD/search", object{"keys": []string{"PatientID=" + other.home.id}})
 	unasked := w.ask(root, "POST /api/v1/ae/OLD/import", object{"study": s.uid})
-	if unasked.code == http.StatusOK && other.home.now() == p.home { // a wrong merge has made that ID theirs
-		s.typed = other.home
-		return s
-	}
 	if !strings.Contains(fmt.Sprint(found), "alike:false") && !w.confused(other) || unasked.code != http.StatusConflict {
 		fail("a foreign ID lands on our patient", "%v, and then %d %s", found, unasked.code, unasked.text)
 	}

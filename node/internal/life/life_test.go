@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"osteon/node/admin"
+	"osteon/raft/catalog"
 )
 
 var (
@@ -74,10 +75,29 @@ func play(t *testing.T, seed uint64, steps []step) *outcome {
 				w.noteDoors()
 			}
 		})
+		if o.failure != nil {
+			attempt(func() { w.explain(o.failure) })
+		}
 		o.story, o.seen = w.story, w.seen
 		must(0, w.ring.WriteLog(&o.log))
 	})
 	return o
+}
+
+// explain adds to a failure what the archive thinks of the studies and the images that it names.
+func (w *world) explain(f *failure) {
+	uids := studyUID.FindAllString(f.detail, -1)
+	for _, mark := range token.FindAllString(f.detail, -1) {
+		uids = append(uids, w.items[mark].study.uid)
+	}
+	for _, uid := range slices.Compact(slices.Sorted(slices.Values(uids))) {
+		if c, err := w.desk.Node().Catalog().Claim(w.ctx, uid); err == nil {
+			f.detail += fmt.Sprintf("\n%s came as %v %v, is filed as %v %v, and is doubted: %v", uid, c.Named, c.Own, c.Patient, c.Filed, c.Doubt.Kind != 0)
+			for _, r := range must(w.desk.Node().Catalog().PatientCorrections(w.ctx, c.Named)) {
+				f.detail += fmt.Sprintf("; %v to %v %v", r.Kind, r.To, catalog.TraitsOf(r.PatientAttributes))
+			}
+		}
+	}
 }
 
 // step plays one act, unless it does not fit, and looks at what came of it.

@@ -44,7 +44,7 @@ func (w *world) wrongStudy() *study {
 	}))
 	p := w.somebody(func(p *person) bool { return p != s.person })
 	it := w.newItem(s)
-	it.chart = p.home
+	it.chart, it.isVague = p.home, w.confused(p) || w.confused(s.person)
 	w.tell("An image of %s, %s, gets the UID of %s.", p, it.token, s)
 	w.store(it, p.exactly(), p.home)
 	return s

@@ -25,6 +25,8 @@ type person struct {
 	request     *request
 	// unlinked is set once somebody has said that two of the IDs are two people.
 	erased, unlinked bool
+	// wasHeldUp is set once a curator has declined a message that links the person.
+	wasHeldUp bool
 }
 
 func (p *person) String() string { return p.given + fmt.Sprint("#", p.n) }
@@ -41,6 +43,7 @@ type chart struct {
 	unnamed    bool   // an emergency patient
 	into       *chart // after a merge
 	merge      int    // the number of a curator's merge
+	joined     int    // the model's serial at its last merge
 	linked     *chart
 }
 
@@ -48,13 +51,8 @@ func (c *chart) String() string { return c.id + "^^^" + c.issuer }
 
 func (c *chart) isVisitor() bool { return strings.HasPrefix(c.id, "V") }
 
-// join merges a second ID of a person into the first.
-func (c *chart) join() {
-	c.into = c.person.home
-	if r := c.now().person.request; r != nil {
-		r.regrouped = true
-	}
-}
+// join merges an ID into another.
+func (m *model) join(c, into *chart) { c.into, c.joined = into, m.next() }
 
 func (c *chart) now() *chart {
 	for c.into != nil {
@@ -130,6 +128,10 @@ type item struct {
 
 	// asked is set while the archive asks about an image that a wrong merge has given to its study's patient.
 	rejected, replaced, isImage, isDocument, asked bool
+	// isVague is set for a stray that came while a wrong merge gave its ID another meaning.
+	isVague bool
+	// mayWait is set for a report about which the archive has asked.
+	mayWait bool
 	// about is the person whom the text of a report names.
 	about *person
 }
@@ -172,12 +174,11 @@ func (g *grant) may() bool {
 func (g *grant) must() bool { return g.may() && !g.delivered && g.chart.now() == g.study.chart() }
 
 type request struct {
-	id        string
-	studies   []*study
-	doubted   []*study // which were another person's at the request
-	strays    []*item
-	merged    []*person // by mistake, at the request
-	regrouped bool      // another ID was merged into the patient since
+	id      string
+	studies []*study
+	doubted []*study // which were another person's at the request
+	strays  []*item
+	at      int // the model's serial
 }
 
 type model struct {
@@ -241,8 +242,11 @@ func (m *model) confused(p *person) bool {
 	return p.mistakenFor != nil || slices.ContainsFunc(m.people, func(other *person) bool { return other.mistakenFor == p })
 }
 
-func (m *model) mergedWith(p *person) []*person {
-	return where(m.people, func(other *person) bool { return other.home.now() == p.home.now() })
+// isRegrouped reports whether a merge that came after a person's request for erasure is in force.
+func (m *model) isRegrouped(p *person) bool {
+	return p.home.into != nil || slices.ContainsFunc(m.people, func(other *person) bool {
+		return slices.ContainsFunc(other.charts, func(c *chart) bool { return c.into != nil && c.now() == p.home && c.joined > p.request.at })
+	})
 }
 
 // group returns the IDs that merges and links make one patient.
@@ -263,18 +267,18 @@ func (m *model) group(c *chart) map[*chart]bool {
 
 // erase carries out a person's request, and reports whether nothing is left under the ID.
 func (m *model) erase(p *person) (whole bool) {
-	p.request.regrouped = p.request.regrouped || !slices.Equal(p.request.merged, m.mergedWith(p))
+	isRegrouped := m.isRegrouped(p)
 	for _, s := range p.request.studies {
 		s.erased = s.erased || s.chart() == p.home && !s.held && !s.split && !s.doubted() &&
 			!slices.Contains(p.request.doubted, s) && !slices.ContainsFunc(s.items, (*item).stray)
 	}
 	for _, s := range m.stored(func(s *study) bool { return !s.held }) {
 		s.items = where(s.items, func(it *item) bool {
-			return !it.stray() || !slices.Contains(p.request.strays, it) || p.request.regrouped
+			return !it.stray() || !slices.Contains(p.request.strays, it) || it.chart.now() != p.home || isRegrouped
 		})
 	}
 	gone := p.home.into == nil && len(m.stored(func(s *study) bool { return s.filed().now() == p.home })) == 0
-	whole, p.request = gone && !p.request.regrouped, nil
+	whole, p.request = gone && !isRegrouped, nil
 	for _, merged := range where(m.people, func(other *person) bool { return gone && other.home.now() == p.home }) {
 		merged.erased, merged.mistakenFor = true, nil
 		for _, c := range merged.charts {

@@ -121,7 +121,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 	}
 	for _, it := range visible {
 		isSplit := !r.curator && (it.asked || it.stray() && it.chart.issuer != it.chart.now().issuer)
-		if d.whole && !isSplit && !(outsider && it.about != nil && (it.replaced || s.moved)) && !strings.Contains(text, it.token) {
+		if d.whole && !isSplit && !it.mayWait && !(outsider && it.about != nil && (it.replaced || s.moved)) && !strings.Contains(text, it.token) {
 			fail(lost, "%s does not get %s: %.200q", at, it.token, text)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // This file judges the questions of quality control, and plays the curator who answers them.
@@ -64,6 +65,7 @@ func (w *world) triage() {
 		s := w.studies[slices.IndexFunc(w.studies, func(s *study) bool { return s.uid == q.Study })]
 		switch {
 		case s.mistyped() || s.torn() || s.mixed():
+		case w.mayAsk && w.endsByItself(q):
 		case q.Kind == "identity" && !s.said.proves(s.person):
 			w.confirm(s, q)
 		default:
@@ -73,10 +75,21 @@ func (w *world) triage() {
 	w.mayAsk = false
 }
 
+// endsByItself gives the archive a few seconds. After an undo, a name or an order follows in the background.
+func (w *world) endsByItself(q question) bool {
+	for range 3 {
+		time.Sleep(time.Second)
+		if w.ask(root, "GET /api/v1/qc/"+q.ID, nil).code == http.StatusNotFound {
+			return true
+		}
+	}
+	return false
+}
+
 // confirm settles the description of a study. That takes along a relative's who is described no better.
 func (w *world) confirm(s *study, q question) {
 	w.tell("A curator confirms that %s is of %s.", s, s.person)
-	s.moved = s.moved || !s.said.isBare // its reports then need a reading
+	s.moved = s.moved || !s.said.isBare || s.said.family != s.person.family // its reports then need a reading
 	if w.answerInBulk(s.chart().issuer, q, "keep")["answered"] == 0.0 {
 		if a := w.ask(root, "POST /api/v1/qc/"+q.ID, object{"answer": "keep", "why": "checked"}); a.code != http.StatusOK && a.code != http.StatusNotFound {
 			fail("a proper request is refused", "keep: %d %s", a.code, a.text)
@@ -182,7 +195,8 @@ func (w *world) link() *study {
 		w.answerInBulk("", *q, "link")
 	case w.coin():
 		w.tell("An A24 links %s and %s.", c, p.home)
-		if w.message(index, "ADT^A24", pid(c, p), pid(p.home, p)); w.isHeldUp(p) {
+		if w.message(index, "ADT^A24", pid(c, p), pid(p.home, p)); w.isHeldUp(p) || w.isStillHeldUp(c) {
+			p.wasHeldUp = true
 			return nil
 		}
 	default:
@@ -202,6 +216,13 @@ func (w *world) isHeldUp(p *person) bool {
 		w.do(root, "POST /qc/"+asked[i].ID, object{"answer": "keep", "why": "unclear"})
 	}
 	return len(asked) > 0 && w.confused(p)
+}
+
+// isStillHeldUp reports whether the archive stands by an earlier answer, because the wrong merge is the same.
+func (w *world) isStillHeldUp(c *chart) bool {
+	home := c.person.home.now()
+	return c.person.wasHeldUp && w.confused(c.person) &&
+		!strings.Contains(fmt.Sprint(w.do(root, "POST /search/links", object{"patient": c.String()})), "id:"+home.id+" issuer:"+home.issuer)
 }
 
 func (w *world) unlink() *study {

@@ -63,7 +63,9 @@ func (w *world) checkFiling(hospital, text string) {
 		}
 		id, group := patientID.FindStringSubmatch(file)[1], w.group(owner)
 		known := w.chartsWith(id, hospital)
-		if slices.ContainsFunc(known, func(c *chart) bool { return c.now() != owner.now() && (!isSettled || !group[c.now()]) }) {
+		if slices.ContainsFunc(known, func(c *chart) bool {
+			return c.now() != owner.now() && (!isSettled && (!it.asked || it.study.doubted()) || !group[c.now()])
+		}) {
 			fail("a receiver files a study under another patient", "%s gets %s of %s as %s", hospital, it.token, owner, id)
 		}
 		for c := range group {

@@ -1,0 +1,202 @@
+package life
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+)
+
+// This file holds fixed stories in which a decision is undone, or a name changes after it.
+
+func TestDecisionsThatChangeLater(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.dice = rand.New(rand.NewPCG(0, 0))
+		w.setUp()
+		for _, story := range []func(){
+			w.undoTheMoveThatLeftATestScan, w.unmergeNamesakesWithADisc, w.unmergeAfterAFetch,
+			w.marryAfterAMerge, w.marryAfterAConfirmation, w.eraseAStudyTwice, w.unlinkAStranger,
+			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure,
+		} {
+			if failed := attempt(story); failed != nil {
+				t.Errorf("%s: %s", failed.rule, failed.detail)
+			}
+		}
+	})
+}
+
+// newcomer returns a person at the first hospital who has no relatives.
+func (w *world) newcomer(family, given, born string) *person {
+	p := &person{family: family, given: given, born: born, sex: "F"}
+	p.home = p.newChart(fmt.Sprint("C", w.next()), hospitals[0])
+	return p
+}
+
+func (w *world) scanned(c *chart, said description) *study {
+	s := w.newStudy(c.person, c)
+	s.said = said
+	w.store(w.newItem(s), said, c)
+	w.settle(w.desk)
+	time.Sleep(2 * time.Second)
+	return s
+}
+
+func (w *world) isAsked(s *study) bool {
+	return len(where(w.questions(), func(q question) bool { return q.Study == s.uid })) > 0
+}
+
+func (w *world) wantUnder(uid string, c *chart) {
+	time.Sleep(2 * time.Second)
+	if got := w.ask(root, "GET /dicom-web/studies?StudyInstanceUID="+uid, nil).text; !strings.Contains(got, `"`+c.id+`"`) {
+		fail("a study is filed under another person", "want %s: %s", c, got)
+	}
+}
+
+func (w *world) undoTheMoveThatLeftATestScan() {
+	p := w.newcomer("GINKGO", "GRETA", "19430506")
+	test := w.scanned(p.home, description{name: "HAZEL^HUGO", born: "19990909", sex: "M"})
+	own := w.scanned(p.home, p.exactly())
+	w.scanned(p.home, p.exactly())
+	move := object{"kind": "study move", "study": own.uid, "to": "ELSEWHERE^^^NORTH", "new": true, "alike": true, "why": "a mistake"}
+	number := int(w.do(root, "POST /corrections", move)["number"].(float64))
+	if w.isAsked(test) {
+		fail("an ordinary change raises a question", "the only study of an ID is in question")
+	}
+	if w.undo(number); !w.isAsked(test) {
+		fail("a study is filed under another person", "the test scan counts as the patient")
+	}
+}
+
+func (w *world) unmergeNamesakesWithADisc() {
+	p, other := w.newcomer("LARCH", "LENA", "19610203"), w.newcomer("LARCH", "LENA", "19610203")
+	w.scanned(p.home, p.exactly())
+	w.scanned(other.home, other.exactly())
+	link := w.do(root, "POST /upload-links", object{"patient": p.home.String(), "note": "a disc"})
+	w.mergeByHand(p.home, other.home)
+	s := w.newStudy(p, p.home)
+	for range 2 { // the study comes in two parts
+		it := w.newItem(s)
+		disc := dicom.AppendMeta(nil, ctImage, it.series+".1", dicom.ExplicitVRLittleEndian, "2.25.1", "DISC", "")
+		disc = append(disc, encode(image(it, s.said, &chart{id: "OUTSIDE"}))...)
+		_, id := w.asSender(link, "POST files", fmt.Sprintf(`{"name":"disc","size":%d}`, len(disc)))
+		w.asSender(link, "PUT files/"+id+"/0", string(disc))
+		if got := w.do(root, "POST /uploads/"+id+"/accept?patient="+url.QueryEscape(other.home.String()), object{}); got["outcome"] != "stored" {
+			fail(lost, "the accepted disc: %v", got)
+		}
+		w.wantUnder(s.uid, other.home)
+	}
+	w.undo(p.home.merge)
+	w.wantUnder(s.uid, p.home)
+}
+
+func (w *world) unmergeAfterAFetch() {
+	p, other := w.newcomer("ROWAN", "RUTH", "19630405"), w.newcomer("ELM", "EDNA", "19550607")
+	w.scanned(p.home, p.exactly())
+	w.scanned(other.home, other.exactly())
+	w.mergeByHand(other.home, p.home)
+	s := w.newStudy(p, p.home)
+	file := image(w.newItem(s), s.said, other.home)
+	file.SetStrings(dicom.IssuerOfPatientID, other.home.issuer)
+	w.outside.with(func() { w.outside.old = []*dicom.Dataset{file} })
+	w.do(root, "POST /ae/OLD/import", object{"study": s.uid, "patient": p.home.String()})
+	w.undo(other.home.merge)
+	w.wantUnder(s.uid, p.home)
+}
+
+func (w *world) rename(p *person, family string) {
+	p.family = family
+	w.message(p.home.issuer, "ADT^A08", pid(p.home, p))
+	time.Sleep(5 * time.Second)
+}
+
+func (w *world) marryAfterAMerge() {
+	p := w.newcomer("SPRUCE", "SONJA", "19720304")
+	w.scanned(p.home, p.exactly())
+	second := p.newChart(p.home.id+"B", p.home.issuer)
+	s := w.scanned(second, description{name: p.name(), sex: p.sex})
+	link := must(url.Parse(w.do(root, "POST /shares", object{"studies": []string{s.uid}})["url"].(string)))
+	w.message(p.home.issuer, "ADT^A40", pid(p.home, p), "MRG|"+second.String())
+	w.rename(p, "WILLOW")
+	if a := w.ask("", "POST "+strings.TrimSuffix(link.Path, "/")+"/open", object{"secret": link.Fragment}); a.code >= 300 {
+		fail(lost, "the link ends with a marriage: %s", a.text)
+	}
+}
+
+func (w *world) marryAfterAConfirmation() {
+	p := w.newcomer("ALDER", "AGNES", "19740506")
+	w.message(p.home.issuer, "ADT^A04", pid(p.home, p))
+	s := w.scanned(p.home, description{name: p.family})
+	w.message(p.home.issuer, "ORU^R01", pid(p.home, p), obr(s, "F"), "OBX|1|TX|||normal||||||F")
+	time.Sleep(5 * time.Second)
+	w.answer(s, "keep")
+	w.rename(p, "BIRCH")
+	if asked := where(w.questions(), func(q question) bool { return q.Kind == "moved-report" }); len(asked) > 0 {
+		fail("an ordinary message raises a question", "%s", asked[0].Doubt.Why)
+	}
+}
+
+func (w *world) eraseAStudyTwice() {
+	p, other := w.newcomer("CEDAR", "CORA", "19760708"), w.newcomer("MAPLE", "MONA", "19800910")
+	own, others := w.scanned(p.home, p.exactly()), w.scanned(other.home, other.exactly())
+	first := w.request(object{"kind": "erase", "patient": other.home.String(), "studies": []string{others.uid}})
+	w.mergeByHand(other.home, p.home)
+	time.Sleep(time.Second)
+	second := w.request(object{"kind": "erase", "patient": p.home.String(), "studies": []string{own.uid, others.uid}})
+	w.undo(other.home.merge)
+	w.scanned(other.home, other.exactly())
+	w.approve(first)
+	w.approve(second)
+	if got := fmt.Sprint(w.do(root, "GET /requests/"+second+"/certificate", nil)); strings.Contains(got, "A study was kept") {
+		fail("a certificate invents an exception", "%s", got)
+	}
+}
+
+func (w *world) unlinkAStranger() {
+	p, other := w.newcomer("POPLAR", "PAULA", "19820304"), w.newcomer("HOLLY", "HANNA", "19540506")
+	visit := p.newChart("V"+p.home.id, hospitals[1])
+	for _, c := range []*chart{p.home, visit, other.home} {
+		w.scanned(c, c.person.exactly())
+	}
+	w.message(index, "ADT^A24", pid(visit, p), pid(p.home, p))
+	pair := object{"patient": p.home.String(), "other": other.home.String(), "why": "a mistake"}
+	w.do(root, "POST /patient/link", pair)
+	w.scanned(other.home, other.exactly())
+	w.do(root, "POST /patient/unlink", pair)
+	if linked := fmt.Sprint(w.do(root, "POST /search/links", object{"patient": p.home.String()})); !strings.Contains(linked, visit.id) {
+		fail(lost, "a wrong link has cut a right one: %s", linked)
+	}
+}
+
+// Twins whose names are swapped look like one woman who has married.
+func (w *world) scanATwinUnderAMergedID() {
+	p, twin, survivor := w.newcomer("ASPEN", "ALMA", "19850304"), w.newcomer("ASPEN", "YARA", "19850304"), w.newcomer("PINE", "PIA", "19660910")
+	swapped := func(p *person) description {
+		return description{name: p.given + "^" + p.family, born: p.born, sex: p.sex}
+	}
+	w.scanned(survivor.home, survivor.exactly())
+	w.scanned(p.home, p.exactly())
+	w.scanned(p.home, swapped(p))
+	w.mergeByHand(p.home, survivor.home)
+	if !w.isAsked(w.scanned(p.home, swapped(twin))) {
+		fail("a study is filed under another person", "the twin's study follows the merge")
+	}
+}
+
+func (w *world) mergeAwayAPatientWhoAskedForErasure() {
+	p, other := w.newcomer("YEW", "YVONNE", "19500708"), w.newcomer("LINDEN", "LOTTE", "19920304")
+	w.scanned(other.home, other.exactly())
+	w.message(p.home.issuer, "ADT^A04", pid(p.home, p))
+	own, mistyped := w.scanned(p.home, p.exactly()), w.scanned(p.home, other.exactly())
+	request := w.request(object{"kind": "erase", "patient": p.home.String(), "studies": []string{own.uid, mistyped.uid}})
+	w.mergeByHand(p.home, other.home)
+	time.Sleep(5 * time.Second)
+	w.approve(request)
+	w.wantUnder(mistyped.uid, other.home)
+}
