@@ -124,6 +124,7 @@ var (
 	bornFirst   = level{8, plain, "both birth dates are the first of January of one year"}
 	bornSwapped = level{7, against, "day and month are swapped"}
 	bornSlip    = level{3, against, "the birth dates differ by a slip"}
+	bornSibling = level{3, leavesOpen, "the years of birth differ, as those of siblings do"}
 	bornYear    = level{2, plain, "the years of birth agree"}
 	bornMissing = level{0, plain, "a birth date is missing"}
 	bornOther   = level{-14, conflict, "the birth dates differ"}
@@ -158,6 +159,9 @@ func (r Rule) Compare(a, b Person) Comparison {
 	}
 	if m.family == familyOther && m.isOneNewborn && born == bornEqual {
 		m.family = familyOfNewborn
+	}
+	if m.given == givenInitial && born == bornSlip && x.born[2:4] != y.born[2:4] {
+		born = bornSibling
 	}
 	if sex == sexOther && m.given == givenEqual && x.whole == y.whole && born.weight >= bornFirst.weight {
 		sex = sexSlip

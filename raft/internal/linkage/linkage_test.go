@@ -75,6 +75,7 @@ func TestVerdicts(t *testing.T) {
 		{"ΠΑΠΑΣ^ΣΤΑΥΡΟΣ|19650304|M", "PAPAS^STAVROS|19650304|M", same},
 		{"Βλάχου^Ευαγγελία|19650304|F", "VLACHOU^EVANGELIA|19650304|F", same},
 		{"ΠΑΠΑΣ^ΕΥΘΥΜΙΟΣ|19650304|M", "PAPAS^EFTHYMIOS|19650304|M", same},
+		{"BROWN^MARTA|19920410|F", "BROWN^M|19940410|F", open},
 		{"PHANTOM", "Phantom", same},
 	} {
 		for _, p := range [][2]string{{c[0], c[1]}, {c[1], c[0]}} {
