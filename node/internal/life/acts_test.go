@@ -106,6 +106,9 @@ func (w *world) confirmMessage(c *chart) {
 		w.tell("That raises a question, and a curator applies the message.")
 		w.do(root, "POST /qc/"+q.ID, object{"answer": "apply", "why": "checked"})
 		w.awaitMessages()
+		for _, g := range slices.Concat(w.links, w.sends, w.downloads) {
+			g.isUnproven = g.isUnproven || g.chart.now() == c && !g.study.said.proves(c.person)
+		}
 	}
 }
 

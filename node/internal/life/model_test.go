@@ -163,6 +163,8 @@ type grant struct {
 	path, secret, cookie string
 	// delivered is set for a send that has nothing left to do.
 	delivered bool
+	// isUnproven is set once only a curator's word says that its study's new patient is the same person.
+	isUnproven bool
 }
 
 // may reports whether the grant may work, and must whether it has to.
@@ -171,7 +173,9 @@ func (g *grant) may() bool {
 	return !s.erased && !g.by.removed && g.by.issuer == s.chart().issuer && s.shown() == g.chart.person
 }
 
-func (g *grant) must() bool { return g.may() && !g.delivered && g.chart.now() == g.study.chart() }
+func (g *grant) must() bool {
+	return g.may() && !g.delivered && !g.isUnproven && g.chart.now() == g.study.chart()
+}
 
 type request struct {
 	id      string
