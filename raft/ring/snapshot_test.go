@@ -426,6 +426,7 @@ func TestStuckMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := form(t, 1, nil)[0]
 		propose(t, p, "the term is open")
+		synctest.Wait() // or the leader's own first entry may be the one that stops the ring
 		p.fsm.mu.Lock()
 		p.fsm.stuck = true
 		p.fsm.mu.Unlock()
