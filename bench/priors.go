@@ -113,7 +113,7 @@ func (s *priors) fill(ctx context.Context) error {
 			return err
 		}
 		if form == "dense" {
-			if err := s.makeDense(ctx, count); err != nil {
+			if err := s.makeDense(ctx); err != nil {
 				return err
 			}
 		}
@@ -123,19 +123,14 @@ func (s *priors) fill(ctx context.Context) error {
 	return nil
 }
 
-func (s *priors) makeDense(ctx context.Context, studies int) error {
+func (s *priors) makeDense(ctx context.Context) error {
+	old := s.shardsOf(s.ring.up()...) // a study that came with a pause has two packs
 	if err := s.ring.run(ctx, nil, "job", "compress", "--dense", "--older-than", "1s"); err != nil {
 		return err
 	}
 	err := await(ctx, 5*ringWait, "dense packs", func() bool {
-		var resealed float64
-		for _, n := range s.ring.up() {
-			m, _ := scrape(ctx, n.HTTP+"/metrics") // the next look may succeed
-			more, _ := m.sum("osteon_archive_resealed_packs_total")
-			resealed += more
-		}
 		sleepUntil(ctx, time.Now().Add(time.Second/2))
-		return int(resealed) >= studies && len(s.shardsOf(s.ring.up()...)) == studies*len(s.ring.nodes) // the old ones are gone
+		return !slices.ContainsFunc(s.shardsOf(s.ring.up()...), func(file string) bool { return slices.Contains(old, file) })
 	})
 	s.spare = s.shardsOf(s.ring.up()[0])
 	return cmp.Or(err, s.ring.run(ctx, nil, "job", "compress", "--dense", "--stop"))
