@@ -51,6 +51,7 @@ func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 	a.parcels.send = a.send
 	if len(a.order) > 0 {
 		a.partner = s.startPartner(ctx, a.order[0])
+		a.partner.mayLag = true
 	}
 	return a
 }
@@ -179,7 +180,13 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		acked.Holders = append(acked.Holders, first.node.ID)
 		return acked, nil
 	}
-	if first != nil {
+	firstLook := cfg.SecondAfter
+	switch {
+	case first == nil:
+	case first.lags:
+		r.waiting, first.lags, firstLook = r.waiting[1:], false, 0
+		r.feed(first)
+	default:
 		r.waiting = r.waiting[1:]
 		r.follow(first)
 		go func() { // ends when the partner does: it answers or is abandoned
@@ -191,7 +198,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 	defer deadline.Stop()
 	halftime := time.NewTimer(max(left, cfg.SecondAfter) / 2)
 	defer halftime.Stop()
-	slow := time.NewTimer(cfg.SecondAfter)
+	slow := time.NewTimer(firstLook)
 	defer slow.Stop()
 	pause := time.NewTimer(cfg.Wait)
 	pause.Stop()
@@ -319,12 +326,14 @@ func (r *replication) decide(acked Acked, sameSite bool) (Acked, error) {
 }
 
 // start copies the committed instance from this node's journal to node.
-func (r *replication) start(node place.Node) {
-	p := r.store.startPartner(r.ctx, node)
+func (r *replication) start(node place.Node) { r.feed(r.store.startPartner(r.ctx, node)) }
+
+// feed gives a partner what it lacks of the committed instance.
+func (r *replication) feed(p *partner) {
 	p.isPatient = true
 	r.follow(p)
 	go func() { // ends with the copy, which the append's context and the partner's deadlines bound
-		r.results <- partnerResult{node: node, err: r.copy(p)}
+		r.results <- partnerResult{node: p.node, err: r.copy(p)}
 	}()
 }
 
@@ -335,12 +344,17 @@ func (r *replication) copy(p *partner) error {
 		return fmt.Errorf("read own journal: %w", err)
 	}
 	defer object.Close()
+	isReplaced := object.Size() != r.size // by a resend in another form
+	if isReplaced && p.queued > 0 {
+		p.abandon()
+		return errAbandoned
+	}
 	read := crc32.New(castagnoli)
 	if err := p.copy(object, read); err != nil {
 		return err
 	}
 	sum := r.sum
-	if object.Size() != r.size { // a resend has replaced the record by one in another form
+	if isReplaced {
 		sum = read.Sum32()
 	}
 	p.commit(r.key, object.Size(), sum, r.note)

@@ -60,8 +60,14 @@ type partner struct {
 	// isPatient is set for a store's copy out of the journal, which holds up neither the receipt nor
 	// other work. It is given up only if it stops moving.
 	isPatient bool
+	// mayLag is set for the copy that is made during the receipt. If that one is slow but moves, it
+	// gets the rest out of the journal.
+	mayLag bool
 
-	failed bool // of the caller's goroutine: stalled or ended, takes no more
+	// These belong to the caller's goroutine.
+	failed bool  // stalled or ended, takes no more
+	lags   bool  // takes no more until the object is in the journal
+	queued int64 // bytes of the object
 }
 
 type partnerMessage struct {
@@ -94,16 +100,19 @@ func (s *Store) startPartner(ctx context.Context, node place.Node) *partner {
 	return p
 }
 
-// write queues a share of what; a partner that does not keep up is given up.
+// write queues a share of what. A partner that does not keep up lags, or is given up.
 func (p *partner) write(what *parcel) {
-	p.send(partnerMessage{op: opData, data: what.data, parcel: what.share()})
+	if p.send(partnerMessage{op: opData, data: what.data, parcel: what.share()}); !p.lags {
+		p.queued += int64(len(what.data))
+	}
 }
 
-// copy queues an object of this node's journal, which it writes to also, too. After an error the partner is given up.
+// copy queues the rest of an object of this node's journal, and writes the same bytes to also. After
+// an error the partner is given up.
 func (p *partner) copy(object *journal.Object, also io.Writer) error {
 	to := &parcelWriter{send: func(what *parcel) error { p.write(what); return nil }}
 	defer to.drop()
-	if _, err := object.WriteTo(io.MultiWriter(also, to)); err != nil {
+	if _, err := object.CopyRange(io.MultiWriter(also, to), p.queued, object.Size()-p.queued); err != nil {
 		p.abandon()
 		return err
 	}
@@ -111,7 +120,7 @@ func (p *partner) copy(object *journal.Object, also io.Writer) error {
 }
 
 func (p *partner) send(m partnerMessage) {
-	if p.failed {
+	if p.failed || p.lags {
 		return
 	}
 	select {
@@ -129,14 +138,19 @@ func (p *partner) send(m partnerMessage) {
 	}
 	patience := time.NewTicker(span)
 	defer patience.Stop()
-	for !p.failed {
+	for !p.failed && !p.lags {
 		select {
 		case p.queue <- m:
 			return
 		case <-p.dead:
 			p.failed = true
 		case <-patience.C:
-			if _, isMoving := p.progress.within(span, p.store.cfg.Now()); !isMoving || !isPatient {
+			_, isMoving := p.progress.within(p.store.cfg.Ack.Wait, p.store.cfg.Now())
+			switch {
+			case isMoving && isPatient:
+			case isMoving && p.mayLag:
+				p.lags = true
+			default:
 				p.abandon()
 			}
 		}
@@ -153,7 +167,11 @@ func (p *partner) commit(key journal.Key, size int64, sum uint32, note []byte) {
 }
 
 // abort tells the holder to forget the object and leaves the stream usable.
-func (p *partner) abort() { p.send(partnerMessage{op: opAbort}) }
+func (p *partner) abort() {
+	if p.send(partnerMessage{op: opAbort}); p.lags {
+		p.abandon()
+	}
+}
 
 // abandon gives the partner up without waiting; nil is allowed.
 func (p *partner) abandon() {

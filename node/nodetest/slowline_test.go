@@ -136,3 +136,17 @@ func TestReportsBeginWhenTheUpgradeIsFinalized(t *testing.T) {
 		}
 	})
 }
+
+// The line pauses for longer than a receipt waits. What has crossed is not sent again.
+func TestACopyGoesOnAfterAPause(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := slowRing(t, 2, 4*fiveMbit)
+		for after, rate := range map[time.Duration]int64{4 * time.Second: fiveMbit / 3, 6 * time.Second: 4 * fiveMbit} {
+			time.AfterFunc(after, func() { s.ring.Net.Change("a1", "b1", func(p *Path) { p.Bandwidth = rate }) })
+		}
+		if took, err := s.timeStore(s.noise(20_000_000)); err != nil || took > 12*time.Second {
+			t.Errorf("took %s, %v; the line needs 10 s", took, err)
+		}
+	})
+}
