@@ -44,12 +44,16 @@ type hearing struct {
 func (h hearing) isUnproven() bool { return h.conflicts || !h.isAgreed && h.why != "" }
 
 // hear compares a description with all witnesses. One conflict outweighs any agreement but that of the
-// registry, because an initial agrees with both twins.
+// registry, because an initial agrees with both twins. A scant agreement, as in a family name alone,
+// counts only if no witness says more.
 func (w *witnesses) hear(t catalog.Traits) hearing {
 	h, known := w.heard[t]
+	isEchoed := false
 	for i := 0; i < len(w.described) && !known; i++ {
 		other := w.described[i]
 		switch c := w.rule.Compare(t, other); {
+		case c.IsScant() && other != w.registered && !w.rule.IsProvisional(other):
+			isEchoed = true
 		case c.IsSame():
 			h.isAgreed, known = true, other == w.registered && !w.rule.IsProvisional(other)
 		case h.conflicts:
@@ -57,6 +61,7 @@ func (w *witnesses) hear(t catalog.Traits) hearing {
 			h.conflicts, h.against, h.why = c.Conflicts, other, c.Why()
 		}
 	}
+	h.isAgreed = h.isAgreed || isEchoed && h.why == ""
 	w.heard[t] = h
 	return h
 }
@@ -67,7 +72,8 @@ func (w *witnesses) cameAlike(c catalog.Claim) bool {
 	forerunners := c.Forerunners(w.studies)
 	mayBeTwin := slices.ContainsFunc(forerunners, func(other catalog.Claim) bool { return w.rule.Conflict(c.Own, other.Own) })
 	return slices.ContainsFunc(forerunners, func(other catalog.Claim) bool {
-		return (other.Own == c.Own || !mayBeTwin && w.rule.Conflict(other.Own, other.Filed)) && w.rule.CompareExams(c.Exam(), other.Exam()).IsSame()
+		compared := w.rule.CompareExams(c.Exam(), other.Exam())
+		return (other.Own == c.Own || !mayBeTwin && w.rule.Conflict(other.Own, other.Filed)) && compared.IsSame() && !compared.IsScant()
 	})
 }
 

@@ -285,11 +285,13 @@ func (w *world) migrate() *study {
 }
 
 // correct previews a correction, makes it, and returns its number. The archive may refuse a destination
-// that is merged away, and the curator then leaves it.
+// that is merged away, or that it knows no name of after an erasure. The curator then leaves it.
 func (w *world) correct(c object, touched func(*study) bool) int {
 	c["why"] = "a curator says so"
-	if id, issuer, _ := strings.Cut(fmt.Sprint(c["to"]), "^^^"); slices.ContainsFunc(w.chartsWith(id, issuer), func(c *chart) bool { return c.into != nil }) {
-		if a := w.ask(root, "POST /api/v1/dry-run/corrections", c); a.code/100 == 4 && strings.Contains(a.text, "merged") {
+	id, issuer, _ := strings.Cut(fmt.Sprint(c["to"]), "^^^")
+	for _, to := range where(w.chartsWith(id, issuer), func(c *chart) bool { return c.into != nil || c.isForgotten && !w.hasStudy(c) }) {
+		a := w.ask(root, "POST /api/v1/dry-run/corrections", c)
+		if a.code/100 == 4 && (to.into != nil && strings.Contains(a.text, "merged") || to.isForgotten && strings.Contains(a.text, "--new")) {
 			w.tell("That is refused.")
 			panic(notNow)
 		}

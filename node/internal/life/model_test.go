@@ -45,6 +45,8 @@ type chart struct {
 	merge      int    // the number of a curator's merge
 	joined     int    // the model's serial at its last merge
 	linked     *chart
+	// isForgotten is set once an erasure has taken what the registry said.
+	isForgotten bool
 }
 
 func (c *chart) String() string { return c.id + "^^^" + c.issuer }
@@ -282,7 +284,7 @@ func (m *model) erase(p *person) (whole bool) {
 		})
 	}
 	gone := p.home.into == nil && len(m.stored(func(s *study) bool { return s.filed().now() == p.home })) == 0
-	whole, p.request = gone && !isRegrouped, nil
+	whole, p.request, p.home.isForgotten = gone && !isRegrouped, nil, true
 	for _, merged := range where(m.people, func(other *person) bool { return gone && other.home.now() == p.home }) {
 		merged.erased, merged.mistakenFor = true, nil
 		for _, c := range merged.charts {

@@ -23,7 +23,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 		for _, story := range []func(){
 			w.undoTheMoveThatLeftATestScan, w.unmergeNamesakesWithADisc, w.unmergeAfterAFetch,
 			w.marryAfterAMerge, w.marryAfterAConfirmation, w.eraseAStudyTwice, w.unlinkAStranger,
-			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure,
+			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -199,4 +199,21 @@ func (w *world) mergeAwayAPatientWhoAskedForErasure() {
 	time.Sleep(5 * time.Second)
 	w.approve(request)
 	w.wantUnder(mistyped.uid, other.home)
+}
+
+// An order vouches for its own study, and not for a relative's that says as little.
+func (w *world) orderABareStudy() {
+	p := w.newcomer("BEECH", "BERTA", "19940304")
+	bare := description{name: p.family, sex: p.sex}
+	w.message(p.home.issuer, "ADT^A04", pid(p.home, p))
+	sisters := w.scanned(p.home, bare)
+	own := w.newStudy(p, p.home)
+	w.message(p.home.issuer, "ORM^O01", pid(p.home, p), "ORC|NW|"+own.accession+"|||SC||^^^20000101090000", obr(own, ""), "ZDS|"+own.uid+"^^Application^DICOM")
+	w.store(w.newItem(own), bare, p.home)
+	time.Sleep(5 * time.Second)
+	for s, want := range map[*study]bool{own: false, sisters: true, w.scanned(p.home, bare): true} {
+		if c := must(w.desk.Node().Catalog().Claim(w.ctx, s.uid)); (c.Doubt.Kind != 0) != want {
+			fail("a study is filed under another person", "%s is in question: %v", s, !want)
+		}
+	}
 }

@@ -65,6 +65,10 @@ func (c Comparison) IsSame() bool { return c.Verdict == Same }
 // IsCertain reports whether the whole name and the birth date agree so well that no ID need back them.
 func (c Comparison) IsCertain() bool { return c.IsSame() && c.Weight >= certainFrom }
 
+// IsScant reports whether the verdict is Same only because two descriptions are equal. They say too
+// little to tell relatives apart.
+func (c Comparison) IsScant() bool { return c.IsSame() && c.Weight < sameFrom }
+
 // Why returns the reasons as a sentence.
 func (c Comparison) Why() string {
 	text := strings.Join(c.Reasons, "; ")
