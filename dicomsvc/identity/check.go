@@ -25,6 +25,8 @@ type checker struct {
 	turn     chan struct{} // holds a token while a call checks
 	position atomic.Uint64 // in the change feed
 	swept    string        // the doubted study that was last judged again
+	// sweepBegan is when the present round over the doubted studies began, or the last whole one.
+	sweepBegan catalog.Moment
 	// noticed holds the UIDs of studies that a reader found in question, although no change led to them.
 	noticed sync.Map
 	// unreviewed holds the patients whose marks as likely duplicates may be out of date.
@@ -61,14 +63,16 @@ func (s *Service) reviewAgain(ctx context.Context) error {
 		}
 		s.checker.awaitsIndex.Store(0)
 	}
+	var patients []catalog.PatientKey
 	for key := range s.checker.unreviewed.Range {
 		s.checker.unreviewed.Delete(key)
-		if err := s.review(ctx, key.(catalog.PatientKey)); err != nil {
-			s.checker.unreviewed.Store(key, true)
-			return err
-		}
+		patients = append(patients, key.(catalog.PatientKey))
 	}
-	return nil
+	err := s.review(ctx, patients...)
+	if err != nil {
+		s.reviewLater(patients)
+	}
+	return err
 }
 
 // Check does the work of RunCheck for the latest changes now, so that a list of questions is current.
@@ -142,18 +146,21 @@ func (s *Service) checkChanges(ctx context.Context, changes []catalog.ChangeEntr
 			corrected[c.StudyInstanceUID] = corrected[c.StudyInstanceUID] || c.Kind == catalog.ChangeCorrected
 		}
 	}
+	var all []catalog.PatientKey
 	for _, uid := range slices.Sorted(maps.Keys(corrected)) {
-		if err := s.checkStudy(ctx, uid, corrected[uid]); err != nil {
+		patients, err := s.checkStudy(ctx, uid, corrected[uid])
+		if all = append(all, patients...); err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.review(ctx, all...)
 }
 
-func (s *Service) checkStudy(ctx context.Context, uid string, instances bool) error {
+// checkStudy returns the patients whom the caller must review.
+func (s *Service) checkStudy(ctx context.Context, uid string, instances bool) ([]catalog.PatientKey, error) {
 	list, err := s.Screen(ctx, uid)
 	if len(list) == 0 || err != nil {
-		return err
+		return nil, err
 	}
 	claim := list[0].Claim
 	if d := claim.Doubt; d.Kind == 0 && !d.At.IsZero() && d.At.Before(claim.First) { // a backup has accepted it
@@ -164,7 +171,7 @@ func (s *Service) checkStudy(ctx context.Context, uid string, instances bool) er
 	if instances {
 		err = errors.Join(err, s.askAboutStrays(ctx, uid))
 	}
-	return errors.Join(err, s.checkLinks(ctx, claim.Patient), s.review(ctx, claim.Patient, claim.Named))
+	return []catalog.PatientKey{claim.Patient, claim.Named}, errors.Join(err, s.checkLinks(ctx, claim.Patient))
 }
 
 // Screen records the verdicts on a study and on the other studies of its patient, and returns them. Call
@@ -233,9 +240,20 @@ func (s *Service) askAboutStrays(ctx context.Context, study string) error {
 }
 
 // sweep judges some doubted studies again. A correction of their patient leaves them out of the feed.
-func (s *Service) sweep(ctx context.Context) error {
+func (s *Service) sweep(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			s.checker.sweepBegan = catalog.Moment{}
+		}
+	}()
 	var studies []string
 	from := s.checker.swept
+	if from == "" {
+		if s.cfg.Catalog.Still(s.checker.sweepBegan) {
+			return nil
+		}
+		s.checker.sweepBegan = s.cfg.Catalog.Now()
+	}
 	s.checker.swept = ""
 	for d, err := range s.cfg.Catalog.Doubts(ctx, from) {
 		if err != nil {
@@ -261,7 +279,8 @@ func (s *Service) walk(ctx context.Context, at *catalog.Checked) error {
 		if at.Walk == catalog.WalkAfterUpgrade {
 			err = s.doubtRenamed(ctx, studies[i])
 		}
-		if err = errors.Join(err, s.checkStudy(ctx, studies[i], true)); err == nil {
+		patients, failed := s.checkStudy(ctx, studies[i], true)
+		if err = errors.Join(err, failed, s.review(ctx, patients...)); err == nil {
 			at.Study = studies[i]
 		}
 	}

@@ -30,6 +30,8 @@ type finder struct {
 	*Service
 	rule  catalog.Rule
 	known map[catalog.PatientKey]profile
+	// frequent holds the names with more than rareNameMax patients, by their short form.
+	frequent map[string]namesakes
 	// isIncomplete is set once the index of birth dates was not ready.
 	isIncomplete bool
 }
@@ -41,7 +43,7 @@ type profile struct {
 }
 
 func (s *Service) finder() *finder {
-	return &finder{Service: s, rule: s.Rule(), known: map[catalog.PatientKey]profile{}}
+	return &finder{Service: s, rule: s.Rule(), known: map[catalog.PatientKey]profile{}, frequent: map[string]namesakes{}}
 }
 
 func (f *finder) profileOf(ctx context.Context, key catalog.PatientKey) (p profile, err error) {
@@ -87,6 +89,37 @@ func countPatients(list []catalog.Lookalike) int {
 	return len(patients)
 }
 
+// namesakes are the descriptions with one name. For a frequent name, numbers has their Other Patient IDs.
+type namesakes struct {
+	list     []catalog.Lookalike
+	numbers  [][]string
+	patients int
+}
+
+// namedLike returns the namesakes who may be a patient, and counts all. A frequent name is no evidence
+// without the birth date or a number.
+func (f *finder) namedLike(ctx context.Context, key catalog.PatientKey, own profile) (list []catalog.Lookalike, count int, err error) {
+	all, isKnown := f.frequent[catalog.ShortName(own.Name)]
+	if !isKnown {
+		all.list, err = catalog.NamedAlike(ctx, f.cfg.Catalog.Reader, own.Name)
+		if all.patients = countPatients(all.list); all.patients <= rareNameMax || err != nil {
+			return all.list, all.patients, err
+		}
+		for _, l := range all.list {
+			all.numbers = append(all.numbers, l.OtherIDs())
+		}
+		if len(f.frequent) < reviewedAtOnce {
+			f.frequent[catalog.ShortName(own.Name)] = all
+		}
+	}
+	for i, l := range all.list {
+		if f.sharesNumber(key, l.Patient, own, profile{l.Traits, all.numbers[i]}) {
+			list = append(list, l)
+		}
+	}
+	return list, all.patients, nil
+}
+
 // proposalsFor returns the likely duplicates of a patient, also those on which somebody has decided.
 func (f *finder) proposalsFor(ctx context.Context, key catalog.PatientKey) (list []proposal, _ error) {
 	own, err := f.profileOf(ctx, key)
@@ -99,17 +132,11 @@ func (f *finder) proposalsFor(ctx context.Context, key catalog.PatientKey) (list
 			f.isIncomplete, err = true, nil
 		}
 	}
-	named, failed := catalog.NamedAlike(ctx, f.cfg.Catalog.Reader, own.Name)
+	named, namesakes, failed := f.namedLike(ctx, key, own)
 	if err := errors.Join(err, failed); err != nil {
 		return nil, err
 	}
 	found := map[catalog.PatientKey]proposal{}
-	namesakes := countPatients(named)
-	if namesakes > rareNameMax { // a frequent name is no evidence without the birth date or a number
-		named = slices.DeleteFunc(named, func(l catalog.Lookalike) bool {
-			return !f.sharesNumber(key, l.Patient, own, profile{l.Traits, l.OtherIDs()})
-		})
-	}
 	for i, block := range [][]catalog.Lookalike{born, named} {
 		among := []int{countPatients(born), namesakes}[i] - 1
 		for _, l := range block {

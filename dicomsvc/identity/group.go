@@ -113,15 +113,6 @@ func (s *Service) linksAt(ctx context.Context, prefix string) (links []link, err
 	return links, nil
 }
 
-// survivor returns the key under which a patient's studies are now.
-func (s *Service) survivor(ctx context.Context, key catalog.PatientKey) (catalog.PatientKey, error) {
-	keys, err := s.cfg.Catalog.MergedKeys(ctx, key)
-	if err != nil {
-		return key, err
-	}
-	return keys[0], nil
-}
-
 // An edge is a link with merges applied to both of its ends.
 type edge struct {
 	link
@@ -138,7 +129,7 @@ func (g *group) has(key catalog.PatientKey) bool { return slices.Contains(g.memb
 
 // groupOf follows links from a patient. It does not pass through the patients in avoid.
 func (s *Service) groupOf(ctx context.Context, key catalog.PatientKey, avoid ...catalog.PatientKey) (g group, err error) {
-	if key, err = s.survivor(ctx, key); err != nil {
+	if key, err = s.cfg.Catalog.Survivor(ctx, key); err != nil {
 		return g, err
 	}
 	g.members = []catalog.PatientKey{key}
@@ -173,7 +164,7 @@ func (s *Service) edgesOf(ctx context.Context, key catalog.PatientKey) (edges []
 			if other == k {
 				other = l.Patients[1]
 			}
-			if other, err = s.survivor(ctx, other); err != nil {
+			if other, err = s.cfg.Catalog.Survivor(ctx, other); err != nil {
 				return nil, err
 			}
 			if other != key {

@@ -30,6 +30,8 @@ const (
 	checkEvery   = time.Second
 	sweptAtOnce  = 32
 	walkedAtOnce = 256
+	// reviewedAtOnce is how many patients share one search for duplicates.
+	reviewedAtOnce = 64
 	// unsavedMax is how many changes another node may have to check again.
 	unsavedMax = 256
 	// witnessesMax bounds the descriptions of one patient with which a study is compared.

@@ -70,10 +70,10 @@ func (s *Service) change(ctx context.Context, p catalog.Principal, operation str
 	err = s.decide(ctx, func() (err error) {
 		now := c
 		now.named = pairOf(c.Patient, c.Other)
-		if now.Patient, err = s.survivor(ctx, c.Patient); err != nil {
+		if now.Patient, err = s.cfg.Catalog.Survivor(ctx, c.Patient); err != nil {
 			return err
 		}
-		if now.Other, err = s.survivor(ctx, c.Other); err != nil {
+		if now.Other, err = s.cfg.Catalog.Survivor(ctx, c.Other); err != nil {
 			return err
 		}
 		if err := s.require(ctx, call.Who, now.Patient, now.Other); err != nil {

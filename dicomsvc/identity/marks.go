@@ -50,6 +50,15 @@ func (s *Service) review(ctx context.Context, patients ...catalog.PatientKey) er
 	if !s.cfg.Catalog.Reached(catalog.EditionIdentity) {
 		return nil
 	}
+	for some := range slices.Chunk(slices.Compact(slices.SortedFunc(slices.Values(patients), compare)), reviewedAtOnce) {
+		if err := s.reviewTogether(ctx, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) reviewTogether(ctx context.Context, patients []catalog.PatientKey) error {
 	changes, err := s.finder().remarks(ctx, patients)
 	if len(changes) == 0 || err != nil {
 		return err
@@ -66,9 +75,13 @@ func (s *Service) review(ctx context.Context, patients ...catalog.PatientKey) er
 // reviewSoon is review after a decision that holds in any case. After an error the check tries again.
 func (s *Service) reviewSoon(ctx context.Context, patients ...catalog.PatientKey) {
 	if s.review(ctx, patients...) != nil {
-		for _, key := range patients {
-			s.checker.unreviewed.Store(key, true)
-		}
+		s.reviewLater(patients)
+	}
+}
+
+func (s *Service) reviewLater(patients []catalog.PatientKey) {
+	for _, key := range patients {
+		s.checker.unreviewed.Store(key, true)
 	}
 }
 
