@@ -157,6 +157,16 @@ func (s *state) namesNobody(id string) bool {
 	})
 }
 
+// isTelling reports whether a description says enough to tell relatives apart.
+func (s *state) isTelling(t Traits) bool {
+	return onePerson == s.ask(questionOf(t.Name, t.BirthDate, t.Sex), func(r Rule) relation {
+		if r.Compare(t, t).IsScant() {
+			return inConflict
+		}
+		return onePerson
+	})
+}
+
 // judge returns the answers that Apply will need for some commands.
 func (c *Catalog) judge(commands []Command) (verdicts, error) {
 	if !slices.ContainsFunc(commands, comparesPeople) || !c.Reached(EditionVerdicts) {
