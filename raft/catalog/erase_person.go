@@ -141,6 +141,8 @@ type erasure struct {
 	strays []stray
 	// merged and unmerged are set if a merge of the patient was made or undone since the request.
 	merged, unmerged bool
+	// isGone is set if the patient's ID is merged into another one.
+	isGone bool
 }
 
 type stray struct {
@@ -176,7 +178,8 @@ func (s *state) newErasure(r *RequestRecord) (*erasure, error) {
 // readMerges looks at all merges that lead to the patient.
 func (e *erasure) readMerges() error {
 	living, err := e.rulings().living(e.r.Patient)
-	e.merged = living != e.r.Patient
+	e.isGone = living != e.r.Patient
+	e.merged = e.isGone
 	for ids := []PatientKey{e.r.Patient}; len(ids) > 0 && err == nil; ids = ids[1:] {
 		var merges []*CorrectionRecord
 		merges, err = rowsWith(e.state, keyMergedInto(ids[0]), func(key, _ []byte) (*CorrectionRecord, error) {
@@ -201,12 +204,13 @@ func (e *erasure) spares(uid string, study *studyRow) (string, error) {
 		return "", nil
 	}
 	if study == nil {
-		if e.unmerged && e.hasVerdicts() { // another erasure may have come first
+		mayBeOthers := e.unmerged || e.isGone && e.hasVerdicts()
+		if mayBeOthers && e.hasVerdicts() { // another erasure may have come first
 			if gone, err := e.entombed([]string{uid}); gone || err != nil {
 				return "", err
 			}
 		}
-		if e.unmerged {
+		if mayBeOthers {
 			return keptChanged, nil
 		}
 		if held, err := e.held(uid); held || err != nil || !e.r.OfPerson {
@@ -239,6 +243,9 @@ func (e *erasure) hasChanged(study *studyRow) (bool, error) {
 	}
 	if row == nil && !e.r.OfPerson {
 		return false, nil
+	}
+	if row == nil && e.isGone && e.hasVerdicts() { // nothing says whom the request meant
+		return true, nil
 	}
 	if e.merged && e.hasVerdicts() { // the merge may have ended a doubt, as if the study were the patient's
 		if c, err := e.rulings().claim(study); err != nil || !c.Moved() && c.Doubt.Kind == 0 && e.mayFollow(c.Doubt.At, e.r.At) {
