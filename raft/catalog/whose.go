@@ -144,6 +144,8 @@ func (o *ownership) whose(in *Instance) (Whose, error) {
 	case q.answered:
 	case q.asked && q.misfit == misfitName:
 		w = Whose{Patient: named, Stray: true, Unconfirmed: w.Unconfirmed}
+	case q.same && !q.asked && refers(in.SOPClassUID) && named.ID != "" && !SameID(named, o.patient) && !SameID(named, o.received):
+		w.renamed = true // a report that was written under an earlier survivor
 	case q.same, q.former:
 	case !q.asked && refers(in.SOPClassUID): // a report that was written under a merge since undone
 		w.renamed = true
