@@ -50,6 +50,8 @@ type Doubt struct {
 	// Message is the ID under which the HL7 log shows the message that raised the doubt.
 	Message string    `json:"message,omitempty"`
 	At      time.Time `json:"at"`
+	// Study is set if the doubt is about one study, and goes when that is erased. It needs edition 7.
+	Study string `json:"study,omitempty"`
 
 	// Identities describes the patients. Doubts fills it in.
 	Identities []Identity `json:"-"`
@@ -104,7 +106,7 @@ var doubts = record.Register(record.Kind[doubtRecord]{
 		return record.JSON(r.ID, r.number, indexOpen+r.At.Format(time.RFC3339), r)
 	},
 	Envelope: func(_ record.Source, r doubtRecord) (record.Envelope, error) {
-		return record.Envelope{Patients: r.Patients}, nil
+		return record.Envelope{Patients: r.Patients, Studies: []string{r.Study}}, nil
 	},
 })
 
@@ -132,7 +134,9 @@ func (s *Service) Raise(ctx context.Context, d Doubt) error {
 	}
 	d.Patients = d.Patients[:min(len(d.Patients), groupMax)]
 	d.Why = strings.ToValidUTF8(d.Why[:min(len(d.Why), whyBytesMax)], "")
-	d.ID, d.At = s.idOf(d), s.cfg.Now().UTC()
+	if d.ID, d.At = s.idOf(d), s.cfg.Now().UTC(); !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+		d.Study = ""
+	}
 	if _, err := s.cfg.Catalog.Work(ctx, catalog.WorkDoubt, d.ID); !status.IsNotFound(err) {
 		return err
 	}

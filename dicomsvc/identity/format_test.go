@@ -21,6 +21,7 @@ func TestRecordsMatchTheirGoldenFiles(t *testing.T) {
 		"link-1.json":    &link{Version: 1, Patients: pair, Removed: true, At: at, By: "carol", Why: "twins"},
 		"pointer-1.json": &link{Version: 1, Patients: pair, Pointer: true},
 		"mark-1.json":    &doubtRecord{Version: 1, Doubt: Doubt{ID: "candidate-00", Kind: markCandidate, Patients: pair[:1]}, Mark: "candidate"},
+		"study-1.json":   &doubtRecord{Version: 1, Doubt: Doubt{ID: "moved-report-00", Kind: "moved-report", Patients: pair[:1], At: at, Study: "1.2"}},
 		"doubt-1.json":   &doubtRecord{Version: 1, Doubt: doubt, Answer: AnswerKeep, AnsweredBy: "carol", AnsweredAt: at, AnswerWhy: "twins"},
 	} {
 		golden, err := os.ReadFile("testdata/" + name)

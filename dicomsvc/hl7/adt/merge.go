@@ -171,8 +171,9 @@ func (j *job) admit(ctx context.Context, act action, p pair, pid Patient) (bool,
 	case now.from == now.to:
 		return true, nil
 	case now.from != p.from:
-		why := fmt.Sprintf("A message merges %s into %s, but it was merged into %s before. Nothing was merged.",
-			label(p.from), label(now.to), label(now.from))
+		// The reason names only the doubt's patients, because the erasure of another would not remove it.
+		why := fmt.Sprintf("A message merges an ID into %s, but that ID was merged into %s before. Nothing was merged.",
+			label(now.to), label(now.from))
 		return false, j.doubt(ctx, identity.TwoPatients, why, now.from, now.to)
 	case act != changeID:
 		return j.admitMerge(ctx, now, pid)

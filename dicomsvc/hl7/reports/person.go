@@ -144,7 +144,7 @@ func (s *Service) eachMoved(ctx context.Context, r *catalog.Reader, uid string, 
 		}
 		if moved && err == nil {
 			err = visit(v, identity.Doubt{
-				Kind: doubtMoved, Message: v.message, Patients: []catalog.PatientKey{e.served.PatientKey},
+				Kind: doubtMoved, Message: v.message, Study: uid, Patients: []catalog.PatientKey{e.served.PatientKey},
 				Why: "The study " + uid + " has a report that was filed under another patient. " +
 					"Read the report, and reject its series if it names or describes that patient.",
 			})
