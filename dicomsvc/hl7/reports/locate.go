@@ -119,7 +119,7 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 			}
 		}
 	}
-	var movedIn []exam
+	var movedIn, unplaced []exam
 	for i, m := range slices.Concat(ofOwn, ofLinked) {
 		if i == len(ofOwn) && len(found.studies) > 0 {
 			break
@@ -130,12 +130,21 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 			return err
 		case !byUID && !mayShareIssuer(e.stored.PatientKey, a.Patients[0]) && e.move != "" && found.sharesNumbers(a, e, m.Attributes):
 			movedIn = append(movedIn, e)
+		case !byUID && isUnplaced(e.stored.PatientKey, a.Patients[0]) && found.sharesNumbers(a, e, m.Attributes):
+			unplaced = append(unplaced, e)
 		case byUID || found.sharesNumbers(a, e, m.Attributes):
 			if err := s.admit(ctx, a, e, found); err != nil {
 				return err
 			}
 		case e.stored.PatientKey.Issuer != m.PatientKey.Issuer && mayShareIssuer(m.PatientKey, a.Patients[0]):
 			found.mergedIn = true
+		}
+	}
+	if len(found.studies) == 0 {
+		for _, e := range unplaced {
+			if err := s.admit(ctx, a, e, found); err != nil {
+				return err
+			}
 		}
 	}
 	// Either issuer may have numbered a study that was moved between them, so it is the last choice.
@@ -151,6 +160,12 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 		}
 	}
 	return err
+}
+
+// isUnplaced reports whether a study came under another ID than a report's, and without an issuer. Any
+// hospital may then have numbered it, so a study that is surely the sender's goes first.
+func isUnplaced(study, report catalog.PatientKey) bool {
+	return study.Issuer == "" && report.Issuer != "" && study.ID != report.ID
 }
 
 // isByChance reports whether another patient's study only happens to have a report's accession number.
