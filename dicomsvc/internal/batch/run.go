@@ -152,11 +152,15 @@ func (s *Service) windUp(ctx context.Context, h *head) error {
 		list, err := s.itemsIn(ctx, h, state, studiesMax)
 		var entries []string
 		for _, it := range list {
-			if it.State = cancelled; it.Entry != "" {
+			if it.State = cancelled; it.Entry == "" {
+				continue
+			}
+			e, failed := s.sends.Get(ctx, it.Entry)
+			if err = cmp.Or(err, failed); e.Owner == h.Owner && e.Mandate == h.Mandate { // or a namesake has asked since
 				entries = append(entries, it.Entry)
 			}
 		}
-		if len(entries) > 0 {
+		if len(entries) > 0 && err == nil {
 			_, err = s.sends.Cancel(ctx, entries)
 		}
 		if err == nil {
