@@ -73,7 +73,7 @@ func (w *world) secondChart() *study {
 	case !isKnown && roll < 4:
 		c.id, c.issuer, c.name = "V"+c.id, hospitals[1-p.n%2], p.name()
 		w.tell("%s visits the other hospital as %s.", p, c)
-		if w.message(c.issuer, "ADT^A04", pid(c.String()+national(p), p)); !w.isHeldUp(p) && p.hasNumber() {
+		if w.message(c.issuer, "ADT^A04", pid(c.String()+national(p), p)); !w.isHeldUp(p) && p.hasNumber() && (!p.home.isForgotten || w.isLinked(c)) {
 			c.linked = p.home
 		}
 	case !isMobile && roll == 4 && c.issuer == hospitals[0]:
@@ -106,9 +106,14 @@ func (w *world) confirmMessage(c *chart) {
 		w.tell("That raises a question, and a curator applies the message.")
 		w.do(root, "POST /qc/"+q.ID, object{"answer": "apply", "why": "checked"})
 		w.awaitMessages()
-		for _, g := range slices.Concat(w.links, w.sends, w.downloads) {
-			g.isUnproven = g.isUnproven || g.chart.now() == c && !g.study.said.proves(c.person)
-		}
+		w.vouchFor(c)
+	}
+}
+
+// vouchFor notes that only a curator's word gives the poorly described studies of an ID to its person.
+func (w *world) vouchFor(c *chart) {
+	for _, g := range slices.Concat(w.links, w.sends, w.downloads) {
+		g.isUnproven = g.isUnproven || g.chart.now() == c && !g.study.said.proves(c.person)
 	}
 }
 
@@ -319,6 +324,7 @@ func (w *world) merge() *study {
 	p := c.person
 	if (w.coin() || c.issuer == "") && w.hasStudy(c) {
 		w.tell("A curator merges %s into %s.", c, p.home)
+		w.vouchFor(c)
 		w.mergeByHand(c, p.home)
 		return w.studyOf(p)
 	}

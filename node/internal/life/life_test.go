@@ -87,6 +87,9 @@ func play(t *testing.T, seed uint64, steps []step) *outcome {
 // explain adds to a failure what the archive thinks of the studies and the images that it names.
 func (w *world) explain(f *failure) {
 	uids := studyUID.FindAllString(f.detail, -1)
+	if strings.Contains(f.detail, "the clinic") {
+		f.detail += "\n" + w.ask(root, "POST /api/v1/search/sends", object{}).text
+	}
 	for _, mark := range token.FindAllString(f.detail, -1) {
 		uids = append(uids, w.items[mark].study.uid)
 	}

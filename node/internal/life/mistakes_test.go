@@ -162,7 +162,13 @@ func (w *world) wrongBatch() *study {
 		panic(failed)
 	}
 	w.tell("The curator undoes the last %d moves at once.", len(moved))
-	selection["confirm"], selection["why"] = w.do(root, "POST /dry-run/corrections/undo", selection)["confirm"], "a mistake"
+	preview := w.do(root, "POST /dry-run/corrections/undo", selection)
+	if newest := preview["newest"].([]any); len(newest) > len(moved) { // the ring's time is ahead of the curator's watch
+		w.tell("The preview has %d corrections, so the curator takes the time from it.", len(newest))
+		selection["since"] = newest[len(moved)-1].(object)["at"]
+		preview = w.do(root, "POST /dry-run/corrections/undo", selection)
+	}
+	selection["confirm"], selection["why"] = preview["confirm"], "a mistake"
 	w.do(root, "POST /corrections/undo", selection)
 	for _, s := range moved {
 		s.moves = s.moves[:len(s.moves)-1]

@@ -112,7 +112,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 		}
 		for _, name := range given.FindAllString(part, -1) {
 			if !slices.ContainsFunc(people, func(p *person) bool { return p.isCalled(name) }) && !(r.curator && strings.Contains(d.request, "original")) {
-				fail("a study has another person's name", "%s sees the name %s, and may see %v", at, name, people)
+				fail("a study has another person's name", "%s sees the name %s beside %v, and may see %v", at, name, marks, people)
 			}
 		}
 	}

@@ -118,9 +118,10 @@ func (w *world) judgeDoubt(q question) {
 	w.doubts[q.ID] = true
 }
 
-// newDoubts returns the questions that messages have raised in this act.
+// newDoubts returns the questions that ADT messages have raised in this act.
 func (w *world) newDoubts() []question {
-	return where(w.questions(), func(q question) bool { return q.Doubt != nil && q.Kind != "duplicate" && !w.doubts[q.ID] })
+	others := []string{"duplicate", "moved-report", "report-of-stranger", "other-issuer"}
+	return where(w.questions(), func(q question) bool { return q.Doubt != nil && !slices.Contains(others, q.Kind) && !w.doubts[q.ID] })
 }
 
 // answerInBulk lets the curator of the first hospital answer what is theirs.
@@ -212,7 +213,7 @@ func (w *world) link() *study {
 func (w *world) isHeldUp(p *person) bool {
 	asked := w.newDoubts()
 	for i := 0; i < len(asked) && w.confused(p); i++ {
-		w.tell("That raises a question, and a curator changes nothing.")
+		w.tell("That raises the question %s, and a curator changes nothing.", asked[i].Kind)
 		w.do(root, "POST /qc/"+asked[i].ID, object{"answer": "keep", "why": "unclear"})
 	}
 	return len(asked) > 0 && w.confused(p)
@@ -220,9 +221,13 @@ func (w *world) isHeldUp(p *person) bool {
 
 // isStillHeldUp reports whether the archive stands by an earlier answer, because the wrong merge is the same.
 func (w *world) isStillHeldUp(c *chart) bool {
+	return c.person.wasHeldUp && w.confused(c.person) && !w.isLinked(c)
+}
+
+// isLinked reports whether the archive links an ID with its person's first one.
+func (w *world) isLinked(c *chart) bool {
 	home := c.person.home.now()
-	return c.person.wasHeldUp && w.confused(c.person) &&
-		!strings.Contains(fmt.Sprint(w.do(root, "POST /search/links", object{"patient": c.String()})), "id:"+home.id+" issuer:"+home.issuer)
+	return strings.Contains(fmt.Sprint(w.do(root, "POST /search/links", object{"patient": c.String()})), "id:"+home.id+" issuer:"+home.issuer)
 }
 
 func (w *world) unlink() *study {

@@ -24,6 +24,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.undoTheMoveThatLeftATestScan, w.unmergeNamesakesWithADisc, w.unmergeAfterAFetch,
 			w.marryAfterAMerge, w.marryAfterAConfirmation, w.eraseAStudyTwice, w.unlinkAStranger,
 			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
+			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -215,5 +216,59 @@ func (w *world) orderABareStudy() {
 		if c := must(w.desk.Node().Catalog().Claim(w.ctx, s.uid)); (c.Doubt.Kind != 0) != want {
 			fail("a study is filed under another person", "%s is in question: %v", s, !want)
 		}
+	}
+}
+
+func (w *world) eraseAStudyWithAMovedReport() {
+	p, other := w.newcomer("FIR", "FIONA", "19770304"), w.newcomer("OLEANDER", "ODILE", "19480910")
+	s := w.scanned(p.home, p.exactly())
+	w.scanned(other.home, other.exactly())
+	w.message(p.home.issuer, "ORU^R01", pid(p.home, p), obr(s, "F"), "OBX|1|TX|||normal||||||F")
+	time.Sleep(5 * time.Second)
+	w.moveTo(s, other.home)
+	isAsked := func() bool {
+		return len(where(w.questions(), func(q question) bool { return q.Doubt != nil && strings.Contains(q.Doubt.Why, s.uid) })) > 0
+	}
+	w.await("the report is in question", isAsked)
+	if w.approve(w.request(object{"kind": "erase", "patient": other.home.String(), "studies": []string{s.uid}})); isAsked() {
+		fail("an erased person is still known", "a question names the erased %s", s)
+	}
+}
+
+// A scanner without an issuer has the accession number of the survivor's study.
+func (w *world) reportUnderAMergeWithAMobileStudy() {
+	p, other := w.newcomer("PEAR", "PHOEBE", "19590102"), w.newcomer("TEAK", "TESSA", "19830910")
+	own, device := w.scanned(p.home, p.exactly()), other.newChart(other.home.id, "")
+	others := w.newStudy(other, device)
+	others.accession = own.accession
+	w.store(w.newItem(others), others.said, device)
+	w.settle(w.desk)
+	w.mergeByHand(device, p.home)
+	w.message(p.home.issuer, "ORU^R01", pid(p.home, p), obr(own, "F"), "OBX|1|TX|||FINDING||||||F")
+	time.Sleep(5 * time.Second)
+	for s, want := range map[*study]bool{own: true, others: false} {
+		if strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, "FINDING") != want {
+			fail("somebody gets what is not for them", "%s has the report: %v", s, !want)
+		}
+	}
+}
+
+func (w *world) importUnderTwoMerges() {
+	people := []*person{w.newcomer("ASH", "AMY", "19510102"), w.newcomer("BAY", "BETH", "19620304"), w.newcomer("CORK", "CLEO", "19730506")}
+	var studies []*study
+	for _, p := range people {
+		studies = append(studies, w.scanned(p.home, p.exactly()))
+	}
+	first, second, last := people[0].home, people[1].home, people[2].home
+	w.mergeByHand(first, second)
+	w.mergeByHand(second, last)
+	w.do(root, "POST /import?name=letter.pdf&study="+studies[0].uid, "%PDF-1.4\nletter\n%%EOF\n")
+	w.settle(w.desk)
+	w.undo(second.merge)
+	w.undo(first.merge)
+	first.into, second.into = nil, nil
+	w.mergeByHand(last, first)
+	if strings.Contains(w.ask(root, "GET /dicom-web/studies/"+studies[0].uid, nil).text, "CLEO") {
+		fail("a study has another person's name", "the letter names the earlier survivor")
 	}
 }
