@@ -45,7 +45,7 @@ func (h hearing) isUnproven() bool { return h.conflicts || !h.isAgreed && h.why 
 
 // hear compares a description with all witnesses. One conflict outweighs any agreement but that of the
 // registry, because an initial agrees with both twins. A scant agreement, as in a family name alone,
-// counts only if no witness says more.
+// counts only if every witness with a name agrees.
 func (w *witnesses) hear(t catalog.Traits) hearing {
 	h, known := w.heard[t]
 	isEchoed := false
@@ -73,7 +73,8 @@ func (w *witnesses) cameAlike(c catalog.Claim) bool {
 	mayBeTwin := slices.ContainsFunc(forerunners, func(other catalog.Claim) bool { return w.rule.Conflict(c.Own, other.Own) })
 	return slices.ContainsFunc(forerunners, func(other catalog.Claim) bool {
 		compared := w.rule.CompareExams(c.Exam(), other.Exam())
-		return (other.Own == c.Own || !mayBeTwin && w.rule.Conflict(other.Own, other.Filed)) && compared.IsSame() && !compared.IsScant()
+		isTelling := !compared.IsScant() || w.rule.IsProvisional(c.Own)
+		return (other.Own == c.Own || !mayBeTwin && w.rule.Conflict(other.Own, other.Filed)) && compared.IsSame() && isTelling
 	})
 }
 

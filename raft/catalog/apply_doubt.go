@@ -132,7 +132,9 @@ func (s *state) isUnproven(c Claim, patient *patientRow, _ bool) (bool, error) {
 			s.relate(likeness{stated: c.Exam()}, likeness{stated: other.Exam()}) == onePerson
 	}
 	switch {
-	case found[onePerson] && !found[inConflict], isFirst && c.ByPerson, slices.ContainsFunc(forerunners, cameAlike) && s.isTelling(c.Own):
+	case isFirst && c.ByPerson:
+		return false, nil
+	case (found[onePerson] && !found[inConflict] || slices.ContainsFunc(forerunners, cameAlike)) && (!isRenamed || s.isTelling(c.Own)):
 		return false, nil
 	case found[inConflict] || !isRenamed:
 		return found[inConflict], nil

@@ -141,8 +141,8 @@ type erasure struct {
 	strays []stray
 	// merged and unmerged are set if a merge of the patient was made or undone since the request.
 	merged, unmerged bool
-	// isGone is set if the patient's ID is merged into another one.
-	isGone bool
+	// isMergedAway is set if the patient's ID is merged into another one.
+	isMergedAway bool
 }
 
 type stray struct {
@@ -178,8 +178,8 @@ func (s *state) newErasure(r *RequestRecord) (*erasure, error) {
 // readMerges looks at all merges that lead to the patient.
 func (e *erasure) readMerges() error {
 	living, err := e.rulings().living(e.r.Patient)
-	e.isGone = living != e.r.Patient
-	e.merged = e.isGone
+	e.isMergedAway = living != e.r.Patient
+	e.merged = e.isMergedAway
 	for ids := []PatientKey{e.r.Patient}; len(ids) > 0 && err == nil; ids = ids[1:] {
 		var merges []*CorrectionRecord
 		merges, err = rowsWith(e.state, keyMergedInto(ids[0]), func(key, _ []byte) (*CorrectionRecord, error) {
@@ -204,7 +204,7 @@ func (e *erasure) spares(uid string, study *studyRow) (string, error) {
 		return "", nil
 	}
 	if study == nil {
-		mayBeOthers := e.unmerged || e.isGone && e.hasVerdicts()
+		mayBeOthers := e.unmerged || e.isMergedAway && e.hasVerdicts()
 		if mayBeOthers && e.hasVerdicts() { // another erasure may have come first
 			if gone, err := e.entombed([]string{uid}); gone || err != nil {
 				return "", err
@@ -244,7 +244,7 @@ func (e *erasure) hasChanged(study *studyRow) (bool, error) {
 	if row == nil && !e.r.OfPerson {
 		return false, nil
 	}
-	if row == nil && e.isGone && e.hasVerdicts() { // nothing says whom the request meant
+	if row == nil && e.isMergedAway && e.hasVerdicts() { // nothing says whom the request meant
 		return true, nil
 	}
 	if e.merged && e.hasVerdicts() { // the merge may have ended a doubt, as if the study were the patient's

@@ -157,10 +157,10 @@ func (s *state) namesNobody(id string) bool {
 	})
 }
 
-// isTelling reports whether a description says enough to tell relatives apart.
+// isTelling reports whether a description says enough to tell relatives apart, or waits for a name.
 func (s *state) isTelling(t Traits) bool {
 	return onePerson == s.ask(questionOf(t.Name, t.BirthDate, t.Sex), func(r Rule) relation {
-		if r.Compare(t, t).IsScant() {
+		if r.Compare(t, t).IsScant() && !r.IsProvisional(t) {
 			return inConflict
 		}
 		return onePerson
