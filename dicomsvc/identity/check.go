@@ -25,7 +25,7 @@ type checker struct {
 	turn     chan struct{} // holds a token while a call checks
 	position atomic.Uint64 // in the change feed
 	swept    string        // the doubted study that was last judged again
-	// sweepBegan is when the present round over the doubted studies began, or the last whole one.
+	// sweepBegan is when the latest round over the doubted studies began. It is zero after an error.
 	sweepBegan catalog.Moment
 	// noticed holds the UIDs of studies that a reader found in question, although no change led to them.
 	noticed sync.Map

@@ -50,7 +50,8 @@ type Doubt struct {
 	// Message is the ID under which the HL7 log shows the message that raised the doubt.
 	Message string    `json:"message,omitempty"`
 	At      time.Time `json:"at"`
-	// Study is set if the doubt is about one study, and goes when that is erased. It needs edition 7.
+	// Study is set if the doubt is about one study. An erasure of that study then removes the doubt.
+	// It needs edition 7.
 	Study string `json:"study,omitempty"`
 
 	// Identities describes the patients. Doubts fills it in.
@@ -123,6 +124,9 @@ func (s *Service) idOf(d Doubt) string {
 	for _, k := range slices.SortedFunc(slices.Values(d.Patients), compare) {
 		parts = append(parts, k.ID, k.Issuer)
 	}
+	if d.Study != "" {
+		parts = append(parts, d.Study)
+	}
 	return string(d.Kind) + "-" + s.digest(parts...)[:16]
 }
 
@@ -134,10 +138,11 @@ func (s *Service) Raise(ctx context.Context, d Doubt) error {
 	}
 	d.Patients = d.Patients[:min(len(d.Patients), groupMax)]
 	d.Why = strings.ToValidUTF8(d.Why[:min(len(d.Why), whyBytesMax)], "")
-	if d.ID, d.At = s.idOf(d), s.cfg.Now().UTC(); !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+	if !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
 		d.Study = ""
 	}
-	if _, err := s.cfg.Catalog.Work(ctx, catalog.WorkDoubt, d.ID); !status.IsNotFound(err) {
+	d.ID, d.At = s.idOf(d), s.cfg.Now().UTC()
+	if _, err := s.recordOf(ctx, d); !status.IsNotFound(err) {
 		return err
 	}
 	err := s.put(ctx, s.cfg.Ring.AsSystem(), doubts.Put(doubtRecord{Version: recordVersion, Doubt: d}))
@@ -147,9 +152,19 @@ func (s *Service) Raise(ctx context.Context, d Doubt) error {
 	return err
 }
 
+// recordOf returns the record of a doubt. One that was raised before edition 7 names no study.
+func (s *Service) recordOf(ctx context.Context, d Doubt) (doubtRecord, error) {
+	r, err := doubts.Get(ctx, s.cfg.Catalog.Reader, s.idOf(d))
+	if status.IsNotFound(err) && d.Study != "" {
+		d.Study = ""
+		return s.recordOf(ctx, d)
+	}
+	return r, err
+}
+
 // Answered returns the answer to a doubt, or "" if it has none. It checks no permission.
 func (s *Service) Answered(ctx context.Context, d Doubt) (Answer, error) {
-	r, err := doubts.Get(ctx, s.cfg.Catalog.Reader, s.idOf(d))
+	r, err := s.recordOf(ctx, d)
 	if status.IsNotFound(err) {
 		return "", nil
 	}
