@@ -119,7 +119,7 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 			}
 		}
 	}
-	var movedIn, unplaced []exam
+	var movedIn []exam
 	for i, m := range slices.Concat(ofOwn, ofLinked) {
 		if i == len(ofOwn) && len(found.studies) > 0 {
 			break
@@ -128,10 +128,8 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 		switch {
 		case err != nil:
 			return err
-		case !byUID && !mayShareIssuer(e.stored.PatientKey, a.Patients[0]) && e.move != "" && found.sharesNumbers(a, e, m.Attributes):
+		case !byUID && isUnplaced(a, e, m.Attributes) && found.sharesNumbers(a, e, m.Attributes):
 			movedIn = append(movedIn, e)
-		case !byUID && isUnplaced(e.stored.PatientKey, a.Patients[0]) && found.sharesNumbers(a, e, m.Attributes):
-			unplaced = append(unplaced, e)
 		case byUID || found.sharesNumbers(a, e, m.Attributes):
 			if err := s.admit(ctx, a, e, found); err != nil {
 				return err
@@ -140,14 +138,7 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 			found.mergedIn = true
 		}
 	}
-	if len(found.studies) == 0 {
-		for _, e := range unplaced {
-			if err := s.admit(ctx, a, e, found); err != nil {
-				return err
-			}
-		}
-	}
-	// Either issuer may have numbered a study that was moved between them, so it is the last choice.
+	// A study that another hospital may have numbered is the last choice.
 	if len(found.studies) > 0 || found.contradicted || len(movedIn) == 0 {
 		return nil
 	}
@@ -162,10 +153,15 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 	return err
 }
 
-// isUnplaced reports whether a study came under another ID than a report's, and without an issuer. Any
-// hospital may then have numbered it, so a study that is surely the sender's goes first.
-func isUnplaced(study, report catalog.PatientKey) bool {
-	return study.Issuer == "" && report.Issuer != "" && study.ID != report.ID
+// isUnplaced reports whether another hospital than a report's may have numbered a study. That is so if the
+// study was moved in from another issuer, or came under another ID and names no issuer at all.
+func isUnplaced(a address, e exam, study *dicom.Dataset) bool {
+	was := e.stored.PatientKey
+	if was.Issuer != "" || a.Patients[0].Issuer == "" {
+		return e.move != "" && !mayShareIssuer(was, a.Patients[0])
+	}
+	return len(dicom.ItemsOf(study, dicom.IssuerOfAccessionNumberSequence)) == 0 &&
+		!slices.ContainsFunc(a.Patients, func(p catalog.PatientKey) bool { return p.ID == was.ID })
 }
 
 // isByChance reports whether another patient's study only happens to have a report's accession number.

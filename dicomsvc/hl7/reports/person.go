@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -118,7 +119,17 @@ func (s *Service) beforeMerge(ctx context.Context, uid string) (list []catalog.T
 			list = append(list, c.Own)
 		}
 	}
-	return list, err
+	if err != nil || isSurvivors || own.Doubt.Kind != 0 {
+		return list, err
+	}
+	corrections, err := s.reader().PatientCorrections(ctx, own.Named)
+	last := own.Own
+	for _, c := range corrections { // the patient may have married before the merge
+		if given := catalog.TraitsOf(c.PatientAttributes); c.Kind == catalog.CorrectPatient {
+			last = catalog.Traits{Name: cmp.Or(given.Name, last.Name), BirthDate: cmp.Or(given.BirthDate, last.BirthDate), Sex: cmp.Or(given.Sex, last.Sex)}
+		}
+	}
+	return append(list, last), err
 }
 
 // contradicts reports whether the study is of somebody else than p. A sender that has not heard of
