@@ -67,7 +67,7 @@ type partner struct {
 	// These belong to the caller's goroutine.
 	failed bool  // stalled or ended, takes no more
 	lags   bool  // takes no more until the object is in the journal
-	queued int64 // bytes of the object
+	queued int64 // bytes of the object so far
 }
 
 type partnerMessage struct {

@@ -143,7 +143,7 @@ func (r *replication) hedge() {
 func (r *replication) endsSoon(a *attempt) bool {
 	now := r.store.cfg.Now()
 	arrived, _ := a.progress.within(0, now)
-	return float64(r.size-arrived)*now.Sub(a.since).Seconds() < float64(arrived)*r.store.cfg.Ack.SecondAfter.Seconds() && arrived < r.size
+	return float64(r.size-arrived)*now.Sub(r.lastStart).Seconds() < float64(arrived-a.mark)*r.store.cfg.Ack.SecondAfter.Seconds() && arrived < r.size
 }
 
 // dropOutrun keeps, of the copies that move to other sites, only the one that will arrive first.

@@ -137,7 +137,7 @@ func TestReportsBeginWhenTheUpgradeIsFinalized(t *testing.T) {
 	})
 }
 
-// The line pauses for longer than a receipt waits. What has crossed is not sent again.
+// The line slows down for longer than a receipt waits. What has crossed is not sent again.
 func TestACopyGoesOnAfterAPause(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
