@@ -124,7 +124,7 @@ func (s *priors) fill(ctx context.Context) error {
 }
 
 func (s *priors) makeDense(ctx context.Context) error {
-	old := s.shardsOf(s.ring.up()...) // a study that came with a pause has two packs
+	old := s.shardsOf(s.ring.up()...) // their number varies, because a pause splits a study
 	if err := s.ring.run(ctx, nil, "job", "compress", "--dense", "--older-than", "1s"); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ var Scenarios = []Scenario{
 	{Name: "growth", Quiet: quiet, About: "a node joins while clients store", Sites: 3, Nodes: 1, Steps: growth},
 	{Name: "recovery", Quiet: quiet, About: "how long until the ring commits, stores, is safe and serves again after losses", Sites: 3, Nodes: 2, Steps: recovery, Grace: time.Second},
 	{Name: "wan", Quiet: quiet, About: "delay, loss and bandwidth between the sites", Sites: 3, Nodes: 1, Remote: true, Steps: wan},
-	{Name: "priors", Quiet: quiet, About: "old studies over thin lines and from spinning disks, alone and beside bulk reads", Sites: 3, Nodes: 1, Remote: true,
+	{Name: "priors", About: "old studies over thin lines and from spinning disks, alone and beside bulk reads", Sites: 3, Nodes: 1, Remote: true,
 		Steps: priorsSteps, seek: 8 * time.Millisecond, Settings: map[string]any{"journal": map[string]any{"hot_instances": 1, "segment_bytes": 1 << 20}}},
 	{Name: "day", Quiet: quiet, About: "a hospital's day in little time: modalities send, priors are fetched, viewers scroll", Sites: 3, Nodes: 1, Steps: day},
 	{Name: "scale", About: "catalogs from 10,000 instances up: bytes an instance, queries, the time in which a node joins", Sites: 1, Nodes: 1, Profile: "tiny", Steps: scale},

@@ -156,7 +156,7 @@ func (s *Service) windUp(ctx context.Context, h *head) error {
 				continue
 			}
 			e, failed := s.sends.Get(ctx, it.Entry)
-			if err = cmp.Or(err, failed); e.Owner == h.Owner && e.Mandate == h.Mandate { // or a namesake has asked since
+			if err = cmp.Or(err, failed); e.Owner == h.Owner && e.Mandate == h.Mandate { // otherwise a namesake has asked since
 				entries = append(entries, it.Entry)
 			}
 		}
