@@ -484,6 +484,9 @@ func (w *world) carryOut() *study {
 		if slices.ContainsFunc(s.items, func(it *item) bool { return it.asked }) && w.ask(root, "GET /api/v1/studies/"+s.uid, nil).code == http.StatusOK {
 			r.doubted = append(r.doubted, s)
 		}
+		if s.old && r.isUnmerged && strings.Contains(w.ask(root, "GET /dicom-web/studies?StudyInstanceUID="+s.uid, nil).text, s.uid) {
+			r.doubted = append(r.doubted, s)
+		}
 	}
 	open := w.questions()
 	r.strays = where(r.strays, func(it *item) bool {

@@ -133,6 +133,11 @@ func (w *world) unmerge() *study {
 	other := p.mistakenFor
 	w.tell("A curator undoes the merge of %s into %s.", p, other)
 	w.undo(p.home.merge)
+	for into := other; into != nil; into = into.mistakenFor {
+		if into.request != nil {
+			into.request.isUnmerged = true
+		}
+	}
 	p.home.into, p.mistakenFor, w.mayAsk = nil, nil, true
 	return w.studyOf(one(w, []*person{p, other}))
 }

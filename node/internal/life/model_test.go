@@ -142,6 +142,11 @@ func (it *item) stray() bool {
 	return it.chart != nil && it.chart.now() != it.study.chart()
 }
 
+// alsoFits reports whether a report has the patient and the accession number of a study without an issuer.
+func (it *item) alsoFits(s *study) bool {
+	return s != it.study && it.about == s.person && s.typed.issuer == "" && s.accession == it.study.accession
+}
+
 // isOf reports whether a stray image is a hospital's. During a merge it can be that of two.
 func (it *item) isOf(issuer string) bool {
 	return it.chart.issuer == issuer || it.chart.now().issuer == issuer
@@ -185,6 +190,8 @@ type request struct {
 	doubted []*study // which were another person's at the request
 	strays  []*item
 	at      int // the model's serial
+	// isUnmerged is set once a merge into the patient was undone. Nothing then says whose a listed study is.
+	isUnmerged bool
 }
 
 type model struct {

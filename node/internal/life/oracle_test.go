@@ -100,7 +100,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 		}
 		marks := token.FindAllString(part, -1)
 		for _, mark := range marks {
-			if !slices.Contains(visible, w.items[mark]) {
+			if it := w.items[mark]; !slices.Contains(visible, it) && !(r.may && it.alsoFits(s)) {
 				fail("somebody gets what is not for them", "%s gets %s of %s", at, mark, w.items[mark].study)
 			}
 		}
@@ -121,7 +121,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 	}
 	for _, it := range visible {
 		isSplit := !r.curator && (it.asked || it.stray() && it.chart.issuer != it.chart.now().issuer)
-		if d.whole && !isSplit && !it.mayWait && !(outsider && it.about != nil && (it.replaced || s.moved)) && !strings.Contains(text, it.token) {
+		if d.whole && !isSplit && !it.mayWait && !(outsider && it.about != nil && (it.replaced || s.moved || it.about != s.shown())) && !strings.Contains(text, it.token) {
 			fail(lost, "%s does not get %s: %.200q", at, it.token, text)
 		}
 	}

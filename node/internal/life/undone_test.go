@@ -25,6 +25,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.marryAfterAMerge, w.marryAfterAConfirmation, w.eraseAStudyTwice, w.unlinkAStranger,
 			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
 			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
+			w.scanABareStudyUnderAMergedID,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -270,5 +271,17 @@ func (w *world) importUnderTwoMerges() {
 	w.mergeByHand(last, first)
 	if strings.Contains(w.ask(root, "GET /dicom-web/studies/"+studies[0].uid, nil).text, "CLEO") {
 		fail("a study has another person's name", "the letter names the earlier survivor")
+	}
+}
+
+func (w *world) scanABareStudyUnderAMergedID() {
+	p := w.newcomer("OLIVE", "OPAL", "19900102")
+	bare, second := description{name: p.family, sex: p.sex}, p.newChart(p.home.id+"B", p.home.issuer)
+	w.scanned(p.home, p.exactly())
+	w.answer(w.scanned(p.home, bare), "keep")
+	w.scanned(second, p.exactly())
+	w.mergeByHand(second, p.home)
+	if !w.isAsked(w.scanned(second, bare)) {
+		fail("a study is filed under another person", "a relative's study follows the merge")
 	}
 }
