@@ -211,12 +211,11 @@ func TestReportWaitsForItsImages(t *testing.T) {
 		h.image("2.25.1", patient("P1"), "A1")
 		h.awaitVersions("2.25.1", "(preliminary) final+pdf")
 
+		h.ring.SetClocks(reports.WaitMax + time.Hour) // before the start, because the next sweep is hours later
 		h.image("2.25.2", patient("P1"), "")
 		h.machine.Kill()
-		h.machine.Clock.Set(reports.WaitMax + time.Hour)
 		h.machine.Start()
 		h.ring.AwaitReady()
-		h.ring.SetClocks(reports.WaitMax + time.Hour)
 		h.awaitVersions("2.25.2", "final")
 		h.awaitClean()
 		time.Sleep(3 * time.Minute) // sealing drops most attributes of an instance from the catalog
