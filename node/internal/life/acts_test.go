@@ -484,8 +484,15 @@ func (w *world) carryOut() *study {
 		if slices.ContainsFunc(s.items, func(it *item) bool { return it.asked }) && w.ask(root, "GET /api/v1/studies/"+s.uid, nil).code == http.StatusOK {
 			r.doubted = append(r.doubted, s)
 		}
-		if s.old && r.isUnmerged && strings.Contains(w.ask(root, "GET /dicom-web/studies?StudyInstanceUID="+s.uid, nil).text, s.uid) {
+		if !s.old || !r.isUnmerged {
+			continue
+		}
+		listed := w.ask(root, "GET /dicom-web/studies?includefield=00100021&StudyInstanceUID="+s.uid, nil).text
+		if strings.Contains(listed, s.uid) {
 			r.doubted = append(r.doubted, s)
+		}
+		if strings.Contains(listed, `["OLD"]`) { // the erasure has taken the line of the ID table
+			s.typed.into = nil
 		}
 	}
 	open := w.questions()

@@ -25,7 +25,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.marryAfterAMerge, w.marryAfterAConfirmation, w.eraseAStudyTwice, w.unlinkAStranger,
 			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
 			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
-			w.scanABareStudyUnderAMergedID,
+			w.scanABareStudyUnderAMergedID, w.mergeAgainAfterASplit, w.importIntoAMovedMobileStudy,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -283,5 +283,35 @@ func (w *world) scanABareStudyUnderAMergedID() {
 	w.mergeByHand(second, p.home)
 	if !w.isAsked(w.scanned(second, bare)) {
 		fail("a study is filed under another person", "a relative's study follows the merge")
+	}
+}
+
+func (w *world) mergeAgainAfterASplit() {
+	p, other := w.newcomer("HEMLOCK", "HEDY", "19570203"), w.newcomer("JUNIPER", "JUNE", "19880405")
+	w.scanned(p.home, p.exactly())
+	s := w.scanned(other.home, other.exactly())
+	w.mergeByHand(p.home, other.home)
+	it := w.newItem(s)
+	w.store(it, p.exactly(), p.home)
+	w.settle(w.desk)
+	w.undo(p.home.merge)
+	p.home.into = nil
+	w.do(root, "POST /corrections", object{"kind": "series move", "study": s.uid, "series": it.series, "toStudy": s.uid + "1", "to": p.home.String(), "new": true, "why": "a mistake"})
+	if w.mergeByHand(p.home, other.home); w.isAsked(s) {
+		fail("an ordinary change raises a question", "the merge asks about an image that a curator has placed")
+	}
+}
+
+// The study has no issuer, and the number of another person at the second hospital.
+func (w *world) importIntoAMovedMobileStudy() {
+	p, other := w.newcomer("LAUREL", "LUCY", "19640203"), w.newcomer("MYRTLE", "MAUD", "19790405")
+	other.home = other.newChart(p.home.id, hospitals[1])
+	w.scanned(other.home, other.exactly())
+	s := w.scanned(p.newChart(p.home.id, ""), p.exactly())
+	w.moveTo(s, other.home)
+	w.do(root, "POST /import?name=letter.pdf&study="+s.uid, "%PDF-1.4\nletter\n%%EOF\n")
+	w.settle(w.desk)
+	if w.undo(s.moves[0].number); strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, "MAUD") {
+		fail("a study has another person's name", "the letter names the patient of the undone move")
 	}
 }
