@@ -51,7 +51,7 @@ var patientID = regexp.MustCompile(`(?s)\x10\x00\x20\x00LO.\x00([!-~]+)`)
 func (w *world) checkFiling(hospital, text string) {
 	for file := range strings.SplitSeq(text, "DICM") {
 		it := w.items[token.FindString(file)]
-		if it == nil {
+		if it == nil || slices.ContainsFunc(w.studies, it.alsoFits) { // the model knows only one study of a report
 			continue
 		}
 		owner, isSettled := it.study.chart(), !it.stray() && !it.asked && !it.study.doubted()
