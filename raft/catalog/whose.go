@@ -73,28 +73,7 @@ func (c rulings) ownership(series seriesName, stored, home *studyRow, namedBy fu
 	if move != nil {
 		o.given = move.To
 	}
-	if !o.moved && o.given.ID != "" && mixed && err == nil {
-		o.moved, err = c.wereApart(move, series.study, was.patient)
-	}
 	return o, err
-}
-
-// wereApart reports whether a series went to another patient than its study had then. A later merge of
-// the two does not take that decision back. Before EditionVerdicts, it does.
-func (c rulings) wereApart(move *CorrectionRecord, study string, received PatientKey) (bool, error) {
-	able, err1 := getter(c.get).reached(EditionVerdicts)
-	moves, err := c.moves(study)
-	then := func(p PatientKey, moves []*CorrectionRecord) PatientKey {
-		for after := uint64(0); ; {
-			r, failed := c.nextPatient(p, moves, after)
-			if err = firstError(err, failed); r == nil || r.Number > move.Number {
-				return p
-			}
-			p, after = r.To, r.Number
-		}
-	}
-	isApart := able && then(received, moves) != then(move.To, nil)
-	return isApart, firstError(err1, err)
 }
 
 func (c rulings) mixed(study string) (bool, error) {
@@ -234,22 +213,25 @@ func (s *state) namedBy(version VersionID) (PatientKey, error) {
 	return v.in.PatientKey, err
 }
 
-// namesStranger reports whether a report in a study that came without an issuer names another person who
-// has the same number. It was then written under a move since undone.
+// namesStranger reports whether a report names another person who has its study's number, where one of the
+// two IDs has no issuer. Unless its arrival raised a question, it was written under a move since undone.
 func (v *view) namesStranger(s Shown) (bool, error) {
 	named := s.Instance.PatientKey
-	if named.Issuer == "" || named == s.Whose.Patient || !refers(s.Instance.SOPClassUID) {
+	if named == s.Whose.Patient || !refers(s.Instance.SOPClassUID) {
 		return false, nil
 	}
-	o, err := v.ownership(seriesName{s.Instance.StudyInstanceUID, s.Instance.SeriesInstanceUID})
-	if o == nil || err != nil || o.received != (PatientKey{ID: named.ID}) {
+	if isCorrected, err := v.rulings().any(); !isCorrected {
 		return false, err
 	}
-	living, err1 := v.rulings().living(named)
-	other, err2 := v.patientRow(living)
-	study, err3 := v.studyRow(s.StudyInstanceUID)
-	isCorrected, err4 := v.rulings().any()
-	isStranger := isCorrected && other != nil && study != nil &&
+	o, err := v.ownership(seriesName{s.Instance.StudyInstanceUID, s.Instance.SeriesInstanceUID})
+	if o == nil || err != nil || named == o.received || !SameID(named, o.received) {
+		return false, err
+	}
+	q, err1 := o.question(named, s.Instance.Version)
+	living, err2 := v.rulings().living(named)
+	other, err3 := v.patientRow(living)
+	study, err4 := v.studyRow(s.StudyInstanceUID)
+	isStranger := !q.asked && other != nil && study != nil &&
 		v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict
 	return isStranger, firstError(err1, err2, err3, err4)
 }

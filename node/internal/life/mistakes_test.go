@@ -122,6 +122,10 @@ func (w *world) wrongMerge() *study {
 	w.tell("A curator merges %s into %s by mistake.", p, other)
 	w.mergeByHand(p.home, other.home)
 	p.mistakenFor = other
+	open := w.questions()
+	taken = where(taken, func(s *study) bool { // the order of a study can show that the merge is wrong
+		return !slices.ContainsFunc(open, func(q question) bool { return q.Study == s.uid && q.Kind == "order" })
+	})
 	if w.observe(); slices.ContainsFunc(taken, (*study).doubted) {
 		fail("a curator's merge leaves studies behind", "%v", where(taken, (*study).doubted))
 	}

@@ -1,6 +1,7 @@
 package life
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dimse"
 )
 
 // This file holds fixed stories in which a decision is undone, or a name changes after it.
@@ -25,7 +27,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.marryAfterAMerge, w.marryAfterAConfirmation, w.eraseAStudyTwice, w.unlinkAStranger,
 			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
 			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
-			w.scanABareStudyUnderAMergedID, w.mergeAgainAfterASplit, w.importIntoAMovedMobileStudy,
+			w.scanABareStudyUnderAMergedID, w.importIntoAMovedMobileStudy, w.sendALetterWithAnotherIssuer,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -286,32 +288,37 @@ func (w *world) scanABareStudyUnderAMergedID() {
 	}
 }
 
-func (w *world) mergeAgainAfterASplit() {
-	p, other := w.newcomer("HEMLOCK", "HEDY", "19570203"), w.newcomer("JUNIPER", "JUNE", "19880405")
-	w.scanned(p.home, p.exactly())
-	s := w.scanned(other.home, other.exactly())
-	w.mergeByHand(p.home, other.home)
-	it := w.newItem(s)
-	w.store(it, p.exactly(), p.home)
-	w.settle(w.desk)
-	w.undo(p.home.merge)
-	p.home.into = nil
-	w.do(root, "POST /corrections", object{"kind": "series move", "study": s.uid, "series": it.series, "toStudy": s.uid + "1", "to": p.home.String(), "new": true, "why": "a mistake"})
-	if w.mergeByHand(p.home, other.home); w.isAsked(s) {
-		fail("an ordinary change raises a question", "the merge asks about an image that a curator has placed")
+// Two people have one number, and the ID of one of them has no issuer.
+func (w *world) importIntoAMovedMobileStudy() {
+	for i, issuers := range [][2]string{{"", hospitals[1]}, {hospitals[0], ""}} {
+		p, other := w.newcomer("LAUREL", "LUCY", fmt.Sprint(19640203+i*30000)), w.newcomer("MYRTLE", "MAUD", fmt.Sprint(19790405+i*30000))
+		other.home = other.newChart(p.home.id, issuers[1])
+		w.scanned(other.home, other.exactly())
+		s := w.scanned(p.newChart(p.home.id, issuers[0]), p.exactly())
+		w.moveTo(s, other.home)
+		w.do(root, "POST /import?name=letter.pdf&study="+s.uid, "%PDF-1.4\nletter\n%%EOF\n")
+		w.settle(w.desk)
+		if w.undo(s.moves[0].number); strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, "MAUD") {
+			fail("a study has another person's name", "the letter names the patient of the undone move to %s", other.home)
+		}
 	}
 }
 
-// The study has no issuer, and the number of another person at the second hospital.
-func (w *world) importIntoAMovedMobileStudy() {
-	p, other := w.newcomer("LAUREL", "LUCY", "19640203"), w.newcomer("MYRTLE", "MAUD", "19790405")
+// Nobody has moved the study, so only a curator may change the letter.
+func (w *world) sendALetterWithAnotherIssuer() {
+	p, other := w.newcomer("OLEANDER", "OLGA", "19660203"), w.newcomer("PRIVET", "PAULA", "19810405")
 	other.home = other.newChart(p.home.id, hospitals[1])
 	w.scanned(other.home, other.exactly())
 	s := w.scanned(p.newChart(p.home.id, ""), p.exactly())
-	w.moveTo(s, other.home)
-	w.do(root, "POST /import?name=letter.pdf&study="+s.uid, "%PDF-1.4\nletter\n%%EOF\n")
+	it, class := w.newItem(s), storageClass+"104.1"
+	letter := image(it, p.exactly(), other.home)
+	letter.SetStrings(dicom.SOPClassUID, class)
+	letter.SetStrings(dicom.IssuerOfPatientID, other.home.issuer)
+	w.associate(other.home.issuer, class, func(client *dimse.Client) {
+		must(client.Store(w.ctx, dimse.StoreArgs{SOPClass: class, SOPInstance: it.series + ".1", Syntax: dicom.ExplicitVRLittleEndian, Data: bytes.NewReader(encode(letter))}))
+	})
 	w.settle(w.desk)
-	if w.undo(s.moves[0].number); strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, "MAUD") {
-		fail("a study has another person's name", "the letter names the patient of the undone move")
+	if got := w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text; !w.isAsked(s) || !strings.Contains(got, string(encode(letter))) {
+		fail(lost, "the letter has changed, or nobody asks about it")
 	}
 }
