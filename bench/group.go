@@ -95,18 +95,18 @@ func playGroup(ctx context.Context, p *play) error {
 }
 
 func checkGroupSpace(dir string, studies, nodes int) error {
-	usage, err := vfs.Default.GetDiskUsage(dir)
+	free, total, err := erasure.Space(vfs.Default, dir)
 	if err != nil {
 		return err
 	}
-	return checkGroupFits(usage, dir, studies, nodes)
+	return checkGroupFits(free, total, dir, studies, nodes)
 }
 
-func checkGroupFits(usage vfs.DiskUsage, dir string, studies, nodes int) error {
+func checkGroupFits(free, total int64, dir string, studies, nodes int) error {
 	need := int64(nodes) * (int64(studies)*groupStudyBytes + groupNodeBytes)
-	if left := int64(usage.AvailBytes) - need; left < 0 || erasure.BelowReserve(left, int64(usage.TotalBytes)) {
+	if left := free - need; left < 0 || erasure.BelowReserve(left, total) {
 		return fmt.Errorf("%d studies need about %.1f GB above the disk's reserve, but %s has %.1f GB free; "+
-			"lower --studies, or choose another --dir", studies, float64(need)/1e9, dir, float64(usage.AvailBytes)/1e9)
+			"lower --studies, or choose another --dir", studies, float64(need)/1e9, dir, float64(free)/1e9)
 	}
 	return nil
 }

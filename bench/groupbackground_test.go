@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"osteon/bench/internal/everyday"
 )
 
@@ -32,8 +30,8 @@ func TestAMissingReadingMeetsNoTarget(t *testing.T) {
 }
 
 func TestAGroupNeedsRoomForItsBackup(t *testing.T) {
-	for free, fits := range map[uint64]bool{56e9: false, 80e9: true} {
-		if err := checkGroupFits(vfs.DiskUsage{AvailBytes: free, TotalBytes: 270e9}, "dir", 5e6, 1); (err == nil) != fits {
+	for free, fits := range map[int64]bool{56e9: false, 80e9: true} {
+		if err := checkGroupFits(free, 270e9, "dir", 5e6, 1); (err == nil) != fits {
 			t.Errorf("with %d bytes free: %v", free, err)
 		}
 	}

@@ -344,7 +344,7 @@ func (s *Store) Empty(id place.DiskID, leaves bool) {
 func (s *Store) AddDisk(a Disk) error {
 	d := &disk{id: a.ID, shards: s.cfg.FS.PathJoin(a.Dir, "shards"), mark: a.Mark, failed: s.cfg.DiskFailed, sweeps: s.sweeps}
 	d.fs = boundedFS{s.cfg.FS, d}
-	d.free = func() (int64, int64, error) { return diskUsage(d.fs, a.Dir) }
+	d.free = func() (int64, int64, error) { return Space(d.fs, a.Dir) }
 	var err error
 	if d.marked, err = d.readMark(); err != nil {
 		return fmt.Errorf("use disk %s: %w", a.ID, err)
@@ -398,8 +398,13 @@ func (s *Store) Keeps(id place.DiskID) bool {
 	return err == nil
 }
 
-func diskUsage(on vfs.FS, dir string) (free, total int64, err error) {
+// Space returns the free bytes of the file system of dir, and its size. As in the percentage of df,
+// the size leaves out the blocks that the file system keeps for itself or for root.
+func Space(on vfs.FS, dir string) (free, total int64, err error) {
 	u, err := on.GetDiskUsage(dir)
+	if u.UsedBytes > 0 { // a caller's own vfs.FS may not report it
+		u.TotalBytes = u.UsedBytes + u.AvailBytes
+	}
 	return int64(u.AvailBytes), int64(u.TotalBytes), err
 }
 

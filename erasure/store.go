@@ -181,7 +181,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, errors.New("open store: Topology, Now and Rand are required")
 	}
 	if cfg.Free == nil {
-		cfg.Free = func() (int64, int64, error) { return diskUsage(cfg.FS, cfg.Dir) }
+		cfg.Free = func() (int64, int64, error) { return Space(cfg.FS, cfg.Dir) }
 	}
 	if cfg.Scheduler == nil {
 		cfg.Scheduler = new(flow.Scheduler)

@@ -41,7 +41,7 @@ func (v *volume) fill(freePercent uint64) *ballast {
 		v.t.Fatal(err)
 	}
 	defer f.Close()
-	take := int64(s.Bavail-s.Blocks*freePercent/100) * s.Bsize
+	take := int64(s.Bavail-(s.Blocks-s.Bfree+s.Bavail)*freePercent/100) * s.Bsize
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, take); err != nil {
 		v.t.Fatalf("fill %s: %v", v.dir, err)
 	}

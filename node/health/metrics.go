@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"osteon/erasure"
 )
 
 // metricsHandler serves the node's metrics from a registry of its own: two nodes can live in one process.
@@ -128,11 +130,11 @@ func (rep *Reporter) nodeMetrics(reg prometheus.Registerer) {
 	}
 	gauge("osteon_node_info", "1; the labels say which node this is.", prometheus.Labels{"node": rep.id.Name, "site": string(rep.id.Site)}, func() float64 { return 1 })
 	gauge("osteon_node_size_bytes", "Size of the node's file system.", nil, func() float64 {
-		u, err := rep.env.FS.GetDiskUsage(rep.member.Dir())
+		_, total, err := erasure.Space(rep.env.FS, rep.member.Dir())
 		if err != nil {
 			return 0
 		}
-		return float64(u.TotalBytes)
+		return float64(total)
 	})
 	gauge("osteon_node_root_key_renewed_seconds", "When a change of keys last replaced the node's root.key, in Unix time; 0: never.", nil, func() float64 {
 		return float64(max(0, rep.cfg.Keys.RootKeyRenewed().Unix()))

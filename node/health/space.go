@@ -10,18 +10,18 @@ const spaceRemedy = "Free some space, enlarge the volume or add a node. Stores a
 
 // examineSpace checks the disk that holds the journal and the catalog.
 func (rep *Reporter) examineSpace(note noting) {
-	u, err := rep.env.FS.GetDiskUsage(rep.member.Dir())
-	if err != nil || u.TotalBytes == 0 {
+	avail, total, err := erasure.Space(rep.env.FS, rep.member.Dir())
+	if err != nil || total == 0 {
 		note("space", HealthUnknown, "", "the file system does not report its free space")
 		return
 	}
-	free, state := int(100*u.AvailBytes/u.TotalBytes), ""
-	if erasure.BelowReserve(int64(u.AvailBytes), int64(u.TotalBytes)) {
+	free, state := int(100*avail/total), ""
+	if erasure.BelowReserve(avail, total) {
 		state = "the disk is full: "
 	} else if free < freeWarn {
 		state = "the disk is filling up: "
 	}
-	note("space", worse(free < freeWarn, free < freeBad), spaceRemedy, "%s%d %% free, %d GB", state, free, u.AvailBytes/1e9)
+	note("space", worse(free < freeWarn, free < freeBad), spaceRemedy, "%s%d %% free, %d GB", state, free, avail/1e9)
 }
 
 // examineShardSpace checks all disks of a node together. One full disk among several is no fault.

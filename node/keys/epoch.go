@@ -371,14 +371,14 @@ func (k *Keeper) roomToCopy(what string, parts ...string) error {
 		}
 		size += bytes
 	}
-	u, err := k.env.FS.GetDiskUsage(k.m.Dir())
+	free, total, err := erasure.Space(k.env.FS, k.m.Dir())
 	if errors.Is(err, vfs.ErrUnsupported) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if free := int64(u.AvailBytes) - size; free < 0 || erasure.BelowReserve(free, int64(u.TotalBytes)) {
+	if free -= size; free < 0 || erasure.BelowReserve(free, total) {
 		return fmt.Errorf("the disk has no room above its reserve for %s (%d bytes)", what, size)
 	}
 	return nil

@@ -53,6 +53,21 @@ func (n *Node) shrink(percent int64) {
 	n.Disk.measure.Store(&measure)
 }
 
+// df shows such a disk as 60 % full. Four fifths of its blocks are kept for root. scan fails unless
+// the study is stored and sealed.
+func TestBlocksKeptForRootDoNotFillADisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 67, 1, 1, func(*config.Config) {})
+		n := s.node("a1")
+		n.Disk.measure.Store(new(func(string) vfs.DiskUsage {
+			return vfs.DiskUsage{TotalBytes: 250 << 30, UsedBytes: 27 << 30, AvailBytes: 18 << 30}
+		}))
+		time.Sleep(time.Minute)
+		s.scan("a1", 20_000)
+	})
+}
+
 // noise makes a new study that does not compress.
 func (s *scenario) noise(bytes int) *object {
 	s.load.next++
