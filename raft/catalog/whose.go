@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 )
 
 // This file says whose an instance is now. Every listing and every search asks it.
@@ -186,7 +187,34 @@ func (v *view) whose(in *Instance) (Whose, error) {
 	if o == nil || err != nil {
 		return Whose{Patient: in.PatientKey}, err
 	}
-	return o.whose(in)
+	w, err := o.whose(in)
+	if named := in.PatientKey; err != nil || w.Stray || named == o.patient || named == o.received || !SameID(named, o.received) || !refers(in.SOPClassUID) {
+		return w, err
+	}
+	return v.whoseReport(o, in, w)
+}
+
+// whoseReport completes w for a report whose ID differs from its study's only by a missing issuer. That
+// can be another person's ID, if the report was written under a correction since undone.
+func (v *view) whoseReport(o *ownership, in *Instance, w Whose) (Whose, error) {
+	isCorrected, err1 := o.any()
+	q, err2 := o.question(in.PatientKey, in.Version)
+	named, err3 := o.living(in.PatientKey)
+	if err := firstError(err1, err2, err3); !isCorrected || q.answered || named == o.patient || err != nil {
+		return w, err
+	}
+	if !q.asked {
+		w.renamed, w.Refiled = true, true
+		return w, nil
+	}
+	made, err1 := v.correctionsIn(keyCorrectionsOf(correctionsOfStudy, o.series.study))
+	other, err2 := v.patientRow(named)
+	study, err3 := v.studyRow(o.series.study)
+	wasMoved := slices.ContainsFunc(made, func(r *CorrectionRecord) bool { return r.Kind == MoveStudy && r.Undone() })
+	if wasMoved && other != nil && study != nil && v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict {
+		w = Whose{Patient: named, Stray: true, Unconfirmed: w.Unconfirmed}
+	}
+	return w, firstError(err1, err2, err3)
 }
 
 func (s *state) whose(in *Instance) (Whose, error) {
@@ -213,35 +241,9 @@ func (s *state) namedBy(version VersionID) (PatientKey, error) {
 	return v.in.PatientKey, err
 }
 
-// namesStranger reports whether a report names another person who has its study's number, where one of the
-// two IDs has no issuer. Unless its arrival raised a question, it was written under a move since undone.
-func (v *view) namesStranger(s Shown) (bool, error) {
-	named := s.Instance.PatientKey
-	if named == s.Whose.Patient || !refers(s.Instance.SOPClassUID) {
-		return false, nil
-	}
-	if isCorrected, err := v.rulings().any(); !isCorrected {
-		return false, err
-	}
-	o, err := v.ownership(seriesName{s.Instance.StudyInstanceUID, s.Instance.SeriesInstanceUID})
-	if o == nil || err != nil || named == o.received || !SameID(named, o.received) {
-		return false, err
-	}
-	q, err1 := o.question(named, s.Instance.Version)
-	living, err2 := v.rulings().living(named)
-	other, err3 := v.patientRow(living)
-	study, err4 := v.studyRow(s.StudyInstanceUID)
-	isStranger := !q.asked && other != nil && study != nil &&
-		v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict
-	return isStranger, firstError(err1, err2, err3, err4)
-}
-
 // withPatient completes s, and fits the amendment of its series to its patient.
 func (v *view) withPatient(s Shown) (_ Shown, err error) {
-	if s.Whose, err = v.whose(&s.Instance); err == nil && !s.Whose.Stray && !s.Whose.renamed {
-		s.Whose.renamed, err = v.namesStranger(s)
-		s.Whose.Refiled = s.Whose.Refiled || s.Whose.renamed
-	}
+	s.Whose, err = v.whose(&s.Instance)
 	if err != nil || !s.Whose.renamed && (!s.Whose.Stray || s.Amendment == nil) {
 		return s, err
 	}

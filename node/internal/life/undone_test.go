@@ -28,6 +28,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
 			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
 			w.scanABareStudyUnderAMergedID, w.importIntoAMovedMobileStudy, w.sendALetterWithAnotherIssuer,
+			w.importUnderAMoveToANewID, w.sendALetterUnderAMove,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -310,15 +311,51 @@ func (w *world) sendALetterWithAnotherIssuer() {
 	other.home = other.newChart(p.home.id, hospitals[1])
 	w.scanned(other.home, other.exactly())
 	s := w.scanned(p.newChart(p.home.id, ""), p.exactly())
+	letter := w.sendLetter(s, p.exactly(), other.home)
+	if got := w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text; !w.isAsked(s) || !strings.Contains(got, letter) {
+		fail(lost, "the letter has changed, or nobody asks about it")
+	}
+}
+
+// sendLetter stores a document that names its issuer, and returns its bytes.
+func (w *world) sendLetter(s *study, said description, c *chart) string {
 	it, class := w.newItem(s), storageClass+"104.1"
-	letter := image(it, p.exactly(), other.home)
+	letter := image(it, said, c)
 	letter.SetStrings(dicom.SOPClassUID, class)
-	letter.SetStrings(dicom.IssuerOfPatientID, other.home.issuer)
-	w.associate(other.home.issuer, class, func(client *dimse.Client) {
-		must(client.Store(w.ctx, dimse.StoreArgs{SOPClass: class, SOPInstance: it.series + ".1", Syntax: dicom.ExplicitVRLittleEndian, Data: bytes.NewReader(encode(letter))}))
+	letter.SetStrings(dicom.IssuerOfPatientID, c.issuer)
+	data := encode(letter)
+	w.associate(c.issuer, class, func(client *dimse.Client) {
+		must(client.Store(w.ctx, dimse.StoreArgs{SOPClass: class, SOPInstance: it.series + ".1", Syntax: dicom.ExplicitVRLittleEndian, Data: bytes.NewReader(data)}))
 	})
 	w.settle(w.desk)
-	if got := w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text; !w.isAsked(s) || !strings.Contains(got, string(encode(letter))) {
-		fail(lost, "the letter has changed, or nobody asks about it")
+	return string(data)
+}
+
+// The other patient is gone after the undo, because she has no study of her own.
+func (w *world) importUnderAMoveToANewID() {
+	p := w.newcomer("QUINCE", "QUEENIE", "19520203")
+	s := w.scanned(p.home, p.exactly())
+	move := object{"kind": "study move", "study": s.uid, "to": p.home.id + "^^^", "new": true, "values": object{"PatientName": "REDWOOD^RITA"}, "why": "a mistake"}
+	number := int(w.do(root, "POST /corrections", move)["number"].(float64))
+	w.do(root, "POST /import?name=letter.pdf&study="+s.uid, "%PDF-1.4\nletter\n%%EOF\n")
+	w.settle(w.desk)
+	if w.undo(number); strings.Contains(w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text, "RITA") {
+		fail("a study has another person's name", "the letter names the patient of the undone move")
+	}
+}
+
+// The letter has the other patient's ID at her second hospital, which is also the study's number.
+func (w *world) sendALetterUnderAMove() {
+	p, other := w.newcomer("SUMAC", "SYLVIA", "19540203"), w.newcomer("TAMARISK", "TESS", "19860405")
+	second := other.newChart(p.home.id, hospitals[1])
+	w.scanned(other.home, other.exactly())
+	w.scanned(second, other.exactly())
+	s := w.scanned(p.newChart(p.home.id, ""), p.exactly())
+	w.moveTo(s, other.home)
+	w.sendLetter(s, other.exactly(), second)
+	w.undo(s.moves[0].number)
+	got := w.ask(root, "GET /dicom-web/instances?includefield=00100021&StudyInstanceUID="+s.uid, nil).text
+	if !w.isAsked(s) || !strings.Contains(got, `["`+second.issuer+`"]`) {
+		fail("a study is filed under another person", "the letter in question counts as the patient's own")
 	}
 }
