@@ -24,6 +24,7 @@ import (
 type checker struct {
 	turn     chan struct{} // holds a token while a call checks
 	position atomic.Uint64 // in the change feed
+	screened atomic.Uint64 // the position of the checks that left out the duplicates
 	swept    string        // the doubted study that was last judged again
 	// sweepBegan is when the latest round over the doubted studies began. It is zero after an error.
 	sweepBegan catalog.Moment
@@ -35,6 +36,15 @@ type checker struct {
 	// stale holds the pairs of patients whose mark no longer holds.
 	stale sync.Map
 }
+
+// A depth says how much a check does. Each includes the ones before it.
+type depth int
+
+const (
+	screening depth = iota // it raises and ends the questions about studies
+	reviewing              // it marks the likely duplicates
+	owning                 // it walks over the older studies, and saves the ring's progress
+)
 
 // RunCheck raises the questions about studies that contradict their patient or their order, and ends
 // those that have become moot. One node of the ring follows the feed. It returns when ctx ends.
@@ -52,7 +62,7 @@ func (s *Service) RunCheck(ctx context.Context) {
 		if !job.OneNode("identities")(s.cfg.Ring) {
 			return nil
 		}
-		return s.check(ctx, true)
+		return s.check(ctx, owning)
 	}})
 }
 
@@ -76,9 +86,9 @@ func (s *Service) reviewAgain(ctx context.Context) error {
 }
 
 // Check does the work of RunCheck for the latest changes now, so that a list of questions is current.
-func (s *Service) Check(ctx context.Context) error { return s.check(ctx, false) }
+func (s *Service) Check(ctx context.Context) error { return s.check(ctx, reviewing) }
 
-func (s *Service) check(ctx context.Context, owner bool) error {
+func (s *Service) check(ctx context.Context, depth depth) error {
 	if !s.cfg.Catalog.Reached(catalog.EditionIdentity) {
 		return nil
 	}
@@ -93,21 +103,24 @@ func (s *Service) check(ctx context.Context, owner bool) error {
 	if err != nil {
 		return err
 	}
-	if owner {
+	if depth == owning {
 		if saved, err = s.walkForNewRule(ctx, saved); err != nil {
 			return err
 		}
 	}
-	now := saved
-	position, _, err := job.Follow(ctx, s.cfg.Catalog.Reader, max(c.position.Load(), saved.Change), job.Follower{
-		Page: func(changes []catalog.ChangeEntry) error { return s.checkChanges(ctx, changes) },
+	now, own := saved, &c.position
+	if depth == screening {
+		own = &c.screened
+	}
+	position, _, err := job.Follow(ctx, s.cfg.Catalog.Reader, max(own.Load(), c.position.Load(), saved.Change), job.Follower{
+		Page: func(changes []catalog.ChangeEntry) error { return s.checkChanges(ctx, changes, depth) },
 		Gap: func(last uint64) error {
 			now = catalog.Checked{Change: last, Walk: max(now.Walk, catalog.WalkAfterGap)}
 			return s.propose(ctx, now)
 		},
 	})
-	c.position.Store(position)
-	if err = errors.Join(err, s.sweep(ctx)); !owner || err != nil {
+	own.Store(position)
+	if err = errors.Join(err, s.sweep(ctx)); depth != owning || err != nil {
 		return err
 	}
 	if now.Change = position; now.Walk != 0 {
@@ -139,7 +152,7 @@ func (s *Service) propose(ctx context.Context, commands ...catalog.Command) erro
 	return s.cfg.Ring.Records().Apply(ctx, changes...)
 }
 
-func (s *Service) checkChanges(ctx context.Context, changes []catalog.ChangeEntry) error {
+func (s *Service) checkChanges(ctx context.Context, changes []catalog.ChangeEntry, depth depth) error {
 	corrected := map[string]bool{}
 	for _, c := range changes {
 		if c.Kind != catalog.ChangeStable && c.Kind != catalog.ChangeSealed {
@@ -152,6 +165,9 @@ func (s *Service) checkChanges(ctx context.Context, changes []catalog.ChangeEntr
 		if all = append(all, patients...); err != nil {
 			return err
 		}
+	}
+	if depth == screening {
+		return nil
 	}
 	return s.review(ctx, all...)
 }

@@ -26,7 +26,7 @@ func TestAnUpgradeAsksAboutWhatTheOldRuleRenamed(t *testing.T) {
 	}
 	c.must(nil, c.s.propose(ctx, setting.Edition.Put(catalog.EditionVerdicts)))
 	for range 3 {
-		c.must(nil, c.s.check(ctx, true))
+		c.must(nil, c.s.check(ctx, owning))
 		var doubted []string
 		for d, err := range c.cat.Doubts(ctx, "") {
 			c.must(nil, err)

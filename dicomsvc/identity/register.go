@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -13,6 +14,16 @@ import (
 // A Register reads the doubts piece by piece, for a list in pages. It writes no audit record, and only
 // Describe checks a permission.
 type Register struct{ Service *Service }
+
+// Update raises the questions about the latest studies now, but does not search for their duplicates.
+// Without a quorum it does nothing.
+func (r Register) Update(ctx context.Context) {
+	if r.Service.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) == nil {
+		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
+		defer cancel()
+		_ = r.Service.check(soon, screening) // RunCheck reports a lasting error
+	}
+}
 
 // Raised yields the open doubts that messages and services have raised, oldest first.
 func (r Register) Raised(ctx context.Context) iter.Seq2[Doubt, error] {

@@ -131,7 +131,7 @@ func (d *Desk) Answer(ctx context.Context, p catalog.Principal, b Bulk, isDry bo
 	if len(b.Questions) > PageMax || !slices.Contains([]string{"keep", "serve", "both", "link"}, answer) {
 		return Outcome{}, badRequest(fmt.Sprintf("give up to %d questions, and the answer keep, serve, both or link", PageMax))
 	}
-	d.cfg.Curate.RaiseQuestions(ctx)
+	d.register.Update(ctx)
 	var pairs errgroup.Group
 	pairs.SetLimit(decidedAtOnce)
 	seen := map[string]bool{}

@@ -98,7 +98,7 @@ func (d *Desk) Page(ctx context.Context, p catalog.Principal, f Filter, cursor s
 	if err != nil || size < 1 || size > PageMax {
 		return Page{}, badRequest(fmt.Sprintf("give a limit from 1 to %d, and the cursor of the page before or none", PageMax))
 	}
-	d.cfg.Curate.RaiseQuestions(ctx)
+	d.register.Update(ctx)
 	expected, err := d.cfg.Expected(ctx)
 	for _, key := range expected {
 		l.expected[catalog.PatientKey{ID: key.ID}] = true
@@ -246,7 +246,7 @@ func (d *Desk) Find(ctx context.Context, p catalog.Principal, id string) (Questi
 	if err := d.cfg.Guard.Authorize(ctx, p, access.Curate); err != nil {
 		return Question{}, err
 	}
-	d.cfg.Curate.RaiseQuestions(ctx)
+	d.register.Update(ctx)
 	return d.find(ctx, p, id)
 }
 
@@ -265,6 +265,7 @@ var errNotOpen = fmt.Errorf("%w: quality control has no such open question; see 
 
 // addDuplicates adds those of the patients on the worklist, and then the others.
 func (l *lister) addDuplicates(ctx context.Context, section int, place string, expected []catalog.PatientKey) error {
+	l.cfg.Curate.RaiseQuestions(ctx)
 	var first []identity.Doubt
 	listed := map[string]bool{}
 	for _, ordered := range expected {
