@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/erasure"
 )
 
 // A Contender starts an archive in an empty directory. The archive's Close must end its processes.
@@ -76,8 +78,8 @@ const freeBytesMin = 4 << 30
 
 // isDiskLow reports whether the disk of dir is nearly full. A small disk counts from a tenth free.
 func isDiskLow(dir string) bool {
-	usage, err := vfs.Default.GetDiskUsage(dir)
-	return err == nil && usage.AvailBytes < min(freeBytesMin, usage.TotalBytes/10)
+	free, total, err := erasure.Space(vfs.Default, dir)
+	return err == nil && free < min(freeBytesMin, total/10)
 }
 
 // fileBytes returns the total size of the files below dir. Files may come and go meanwhile.

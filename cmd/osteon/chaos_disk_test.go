@@ -28,7 +28,7 @@ type ballast struct {
 	path string
 }
 
-// fill takes all but a share of the volume's room; the share is of the whole.
+// fill leaves a share of the volume free. The share is of the used and the available space together.
 func (v *volume) fill(freePercent uint64) *ballast {
 	v.t.Helper()
 	var s unix.Statfs_t
