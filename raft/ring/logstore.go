@@ -42,6 +42,8 @@ type logStore struct {
 	tail  tail
 	ghost ghost
 	grown growth
+
+	installed atomic.Pointer[End] // the last snapshot with which snapshotInstalled made the log agree
 }
 
 // growth counts what was appended since the last snapshot.
@@ -434,10 +436,15 @@ func (s *logStore) snapshotDurable(index uint64) error {
 
 // snapshotInstalled drops the log when it does not agree with the snapshot of (index, term) that came from the leader. It
 // keeps a log that holds this very entry.
-func (s *logStore) snapshotInstalled(index, term uint64) error {
+func (s *logStore) snapshotInstalled(index, term uint64) (err error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	defer s.watch()()
+	defer func() {
+		if err == nil {
+			s.installed.Store(&End{Index: index, Term: term})
+		}
+	}()
 	first, last := s.first, s.last
 	if last == 0 || first == index+1 {
 		return nil

@@ -173,7 +173,7 @@ func (r *Ring) startLibrary() error {
 	events := make(chan raft.Observation, 64)
 	rf.RegisterObserver(raft.NewObserver(events, false, ofInterest))
 	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) { r.inbox.heartbeat(rf, rpc, r.cfg.Now()) })
-	r.wg.Go(func() { r.inbox.run(r.trans.Consumer(), r.acked.hear) }) // ends with r.ctx
+	r.wg.Go(func() { r.inbox.run(r.trans.Consumer(), r.hear) }) // ends with r.ctx
 	r.cfg.Link.Handle(link.KindRaft, r.layer.serve)
 	r.cfg.Link.Handle(link.KindForward, r.serveForward)
 	r.cfg.Link.Handle(link.KindReadIndex, r.serveForward)
@@ -181,6 +181,19 @@ func (r *Ring) startLibrary() error {
 	r.wg.Go(r.keepSynced)                       // ends with r.ctx
 	r.wg.Go(r.keepShort)                        // ends with r.ctx
 	return nil
+}
+
+// hear sees each request before the library does.
+//
+// The library checks the entry before a request's entries against the log alone. If the snapshot has
+// replaced that entry, the library refuses, and the leader sends the snapshot again without end. So a
+// request that follows the installed snapshot names no entry to check.
+func (r *Ring) hear(rpc raft.RPC) {
+	r.acked.hear(rpc)
+	q, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if at := r.store.installed.Load(); ok && at != nil && *at == (End{Index: q.PrevLogEntry, Term: q.PrevLogTerm}) {
+		q.PrevLogEntry, q.PrevLogTerm = 0, 0
+	}
 }
 
 // ofInterest picks the library's events that Changes reports.
