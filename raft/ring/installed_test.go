@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -77,4 +78,52 @@ func TestASnapshotReplacesALogOfTheSameLength(t *testing.T) {
 			t.Errorf("%d of %d commands after %d snapshots, want all after one", len(late.fsm.list()), len(lead.fsm.list()), late.fsm.restores)
 		}
 	})
+}
+
+// A request proves nothing about the follower's entries behind its own.
+func TestARequestCommitsNoLaterEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lead := form(t, 1, nil)[0]
+		late := newPeer(lead.mesh, 2, nil)
+		defer closeAll(t, []*peer{lead, late})
+		late.mustOpen(t)
+		stale := []*raft.Log{{Index: 1, Term: 1, Type: raft.LogNoop}, {Index: 2, Term: 1, Type: raft.LogNoop}}
+		sendEntries(t, lead, late, raft.AppendEntriesRequest{Term: 1, Entries: stale})
+		sendEntries(t, lead, late, raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 2})
+		if got := late.ring.raft.CommitIndex(); got != 1 {
+			t.Errorf("entry %d is committed, want 1", got)
+		}
+	})
+}
+
+// The second snapshot comes before any entry has replaced those that the first one made void.
+func TestTwoSnapshotsReplaceALongLog(t *testing.T) {
+	for _, second := range []uint64{7, 10, 12} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPeer(newMesh(), 1, nil)
+			p.mustOpen(t)
+			defer p.close(t)
+			s := p.ring.store
+			var stale []*raft.Log
+			for i := range uint64(10) {
+				stale = append(stale, &raft.Log{Index: i + 1, Term: 1, Type: raft.LogNoop})
+			}
+			err := errors.Join(s.StoreLogs(stale), s.snapshotInstalled(5, 2), s.snapshotInstalled(second, 2))
+			s.pos.snapshot = second
+			if err = errors.Join(err, s.StoreLog(&raft.Log{Index: second + 1, Term: 2, Type: raft.LogNoop})); err != nil {
+				t.Errorf("after a snapshot at %d: %v", second, err)
+			}
+		})
+	}
+}
+
+// The library takes the request only after the second snapshot, which it then no longer follows.
+func TestARequestBehindANewerSnapshotIsChecked(t *testing.T) {
+	r := &Ring{store: &logStore{}}
+	r.store.installed.Store(&End{Index: 5, Term: 2})
+	r.hear(raft.RPC{Command: &raft.InstallSnapshotRequest{LastLogIndex: 9}})
+	q := &raft.AppendEntriesRequest{PrevLogEntry: 5, PrevLogTerm: 2}
+	if r.hear(raft.RPC{Command: q}); q.PrevLogEntry != 5 {
+		t.Error("the request names no entry to check")
+	}
 }

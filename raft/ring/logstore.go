@@ -446,7 +446,11 @@ func (s *logStore) snapshotInstalled(index, term uint64) (err error) {
 		}
 	}()
 	first, last := s.first, s.last
-	if last == 0 || first == index+1 {
+	if last == 0 {
+		s.makeVoid(index, term, s.ghost.last)
+		return nil
+	}
+	if first == index+1 {
 		return nil
 	}
 	if first > index+1 {
@@ -469,12 +473,17 @@ func (s *logStore) snapshotInstalled(index, term uint64) (err error) {
 	if err := b.Commit(pebble.Sync); err != nil {
 		return fmt.Errorf("%w: clear raft log: %w", ErrDisk, err)
 	}
-	if last > index {
-		s.mu.Lock()
-		s.ghost = ghost{index: index, term: term, last: last}
-		s.mu.Unlock()
-	}
+	s.makeVoid(index, term, last)
 	return nil
+}
+
+// makeVoid notes the entries up to last that the library still expects behind a snapshot.
+func (s *logStore) makeVoid(index, term, last uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ghost = (ghost{}); last > index {
+		s.ghost = ghost{index: index, term: term, last: last}
+	}
 }
 
 // bounds returns the first and last index, zeros when empty.

@@ -183,16 +183,21 @@ func (r *Ring) startLibrary() error {
 	return nil
 }
 
-// hear sees each request before the library does.
-//
-// The library checks the entry before a request's entries against the log alone. If the snapshot has
-// replaced that entry, the library refuses, and the leader sends the snapshot again without end. So a
-// request that follows the installed snapshot names no entry to check.
+// hear sees each request before the library does, and makes up for two of its faults.
 func (r *Ring) hear(rpc raft.RPC) {
 	r.acked.hear(rpc)
-	q, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if at := r.store.installed.Load(); ok && at != nil && *at == (End{Index: q.PrevLogEntry, Term: q.PrevLogTerm}) {
-		q.PrevLogEntry, q.PrevLogTerm = 0, 0
+	switch q := rpc.Command.(type) {
+	case *raft.InstallSnapshotRequest:
+		r.offer = q.LastLogIndex
+	case *raft.AppendEntriesRequest:
+		// The library would commit up to the end of this node's log, where stale entries may follow.
+		q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
+		// It looks for the previous entry in the log alone. If a snapshot has replaced that entry, it
+		// refuses, and the leader sends the snapshot again without end.
+		at := r.store.installed.Load()
+		if at != nil && *at == (End{Index: q.PrevLogEntry, Term: q.PrevLogTerm}) && r.offer <= at.Index {
+			q.PrevLogEntry, q.PrevLogTerm = 0, 0
+		}
 	}
 }
 

@@ -151,6 +151,7 @@ type Ring struct {
 	layer  *streamLayer
 	trans  *raft.NetworkTransport
 	acked  acknowledged
+	offer  uint64 // the index of the last snapshot that a leader began to send; only hear uses it
 	inbox  *inbox
 	store  *logStore
 	snaps  *snapStore
