@@ -210,7 +210,7 @@ func (v *view) whoseReport(o *ownership, in *Instance, w Whose) (Whose, error) {
 	made, err1 := v.correctionsIn(keyCorrectionsOf(correctionsOfStudy, o.series.study))
 	other, err2 := v.patientRow(named)
 	study, err3 := v.studyRow(o.series.study)
-	wasMoved := slices.ContainsFunc(made, func(r *CorrectionRecord) bool { return r.Kind == MoveStudy && r.Undone() })
+	wasMoved := slices.ContainsFunc(made, func(r *CorrectionRecord) bool { return r.Kind == MoveStudy && r.Undone() && r.To != o.patient })
 	if wasMoved && other != nil && study != nil && v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict {
 		w = Whose{Patient: named, Stray: true, Unconfirmed: w.Unconfirmed}
 	}

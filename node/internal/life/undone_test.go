@@ -315,6 +315,9 @@ func (w *world) sendALetterWithAnotherIssuer() {
 	if got := w.ask(root, "GET /dicom-web/studies/"+s.uid, nil).text; !w.isAsked(s) || !strings.Contains(got, letter) {
 		fail(lost, "the letter has changed, or nobody asks about it")
 	}
+	if w.undo(int(w.answer(s, "keep")["number"].(float64))); w.showsIssuer(s, other.home.issuer) {
+		fail("a study is filed under another person", "an undone answer gives the letter away")
+	}
 }
 
 // sendLetter stores a document that names its issuer, and returns its bytes.
@@ -354,8 +357,12 @@ func (w *world) sendALetterUnderAMove() {
 	w.moveTo(s, other.home)
 	w.sendLetter(s, other.exactly(), second)
 	w.undo(s.moves[0].number)
-	got := w.ask(root, "GET /dicom-web/instances?includefield=00100021&StudyInstanceUID="+s.uid, nil).text
-	if !w.isAsked(s) || !strings.Contains(got, `["`+second.issuer+`"]`) {
+	if !w.isAsked(s) || !w.showsIssuer(s, second.issuer) {
 		fail("a study is filed under another person", "the letter in question counts as the patient's own")
 	}
+}
+
+// showsIssuer reports whether an instance of a study is filed under an issuer.
+func (w *world) showsIssuer(s *study, issuer string) bool {
+	return strings.Contains(w.ask(root, "GET /dicom-web/instances?includefield=00100021&StudyInstanceUID="+s.uid, nil).text, `["`+issuer+`"]`)
 }
