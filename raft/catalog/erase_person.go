@@ -148,6 +148,25 @@ type erasure struct {
 type stray struct {
 	QCItem
 	patient PatientKey
+	// isUnsure is set if the instance may also be its study's patient's. No erasure deletes it.
+	isUnsure bool
+}
+
+// strayOf judges an instance in question. It returns false if that is its study's patient's.
+func (s *state) strayOf(item QCItem, in *Instance) (stray, bool, error) {
+	o, err := s.ownership(in)
+	if o == nil {
+		return stray{}, false, err
+	}
+	if w, err := o.whose(in); w.Stray || err != nil || !s.hasVerdicts() {
+		return stray{QCItem: item, patient: w.Patient}, w.Stray, err
+	}
+	other, isAsked, err := o.otherAddressee(in)
+	if !isAsked {
+		return stray{}, false, err
+	}
+	made, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, o.series.study))
+	return stray{item, other, true}, o.wasMovedAway(made), err
 }
 
 // newErasure returns nil before EditionIdentity.
@@ -160,9 +179,9 @@ func (s *state) newErasure(r *RequestRecord) (*erasure, error) {
 	for _, item := range questions {
 		v, err := s.version(item.Version)
 		if v != nil && err == nil {
-			var w Whose
-			if w, err = s.whose(v.in); w.Stray {
-				e.strays = append(e.strays, stray{item, w.Patient})
+			found, isStray, failed := s.strayOf(item, v.in)
+			if err = failed; isStray {
+				e.strays = append(e.strays, found)
 			}
 		}
 		if err != nil {
@@ -273,7 +292,7 @@ func (e *erasure) finish() (done bool, err error) {
 			return false, err
 		}
 		// An ID alone may be a typing error, and the approvers knew of no later instance.
-		if m != misfitBoth || len(versions) > 1 || e.mayFollow(in.At, e.r.At) || e.merged {
+		if m != misfitBoth || in.isUnsure || len(versions) > 1 || e.mayFollow(in.At, e.r.At) || e.merged {
 			e.r.except(keptImages + "answer their question in quality control.")
 		} else {
 			own[in.StudyInstanceUID] = append(own[in.StudyInstanceUID], in.SOPInstanceUID)

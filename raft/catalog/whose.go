@@ -188,46 +188,70 @@ func (v *view) whose(in *Instance) (Whose, error) {
 		return Whose{Patient: in.PatientKey}, err
 	}
 	w, err := o.whose(in)
-	if named := in.PatientKey; err != nil || w.Stray || named == o.patient || named == o.received || !SameID(named, o.received) || !refers(in.SOPClassUID) {
+	if err != nil || w.Stray {
 		return w, err
 	}
-	return v.whoseReport(o, in, w)
+	switch other, isAsked, err := o.otherAddressee(in); {
+	case other.ID == "" || err != nil:
+		return w, err
+	case isAsked:
+		return v.whoseReport(o, other, w)
+	}
+	w.renamed, w.Refiled = true, true
+	return w, nil
 }
 
-// whoseReport completes w for a report whose ID differs from its study's only by a missing issuer. That
-// can be another person's ID, if the report was written under a correction since undone.
-func (v *view) whoseReport(o *ownership, in *Instance, w Whose) (Whose, error) {
+// otherAddressee returns the patient of a report whose ID differs from its study's only by a missing
+// issuer. That can be another person, if the report was written under a correction since undone.
+func (o *ownership) otherAddressee(in *Instance) (other PatientKey, isAsked bool, _ error) {
+	if named := in.PatientKey; named == o.patient || named == o.received || !SameID(named, o.received) || !refers(in.SOPClassUID) {
+		return other, false, nil
+	}
 	isCorrected, err1 := o.any()
 	q, err2 := o.question(in.PatientKey, in.Version)
 	named, err3 := o.living(in.PatientKey)
 	if err := firstError(err1, err2, err3); !isCorrected || q.answered || named == o.patient || err != nil {
-		return w, err
+		return other, false, err
 	}
-	if !q.asked {
-		w.renamed, w.Refiled = true, true
-		return w, nil
-	}
+	return named, q.asked, nil
+}
+
+// wasMovedAway reports whether the corrections of a study hold an undone move to another patient.
+func (o *ownership) wasMovedAway(made []*CorrectionRecord) bool {
+	return slices.ContainsFunc(made, func(r *CorrectionRecord) bool { return r.Kind == MoveStudy && r.Undone() && r.To != o.patient })
+}
+
+// whoseReport completes w for a report in question that has another addressee.
+func (v *view) whoseReport(o *ownership, named PatientKey, w Whose) (Whose, error) {
 	made, err1 := v.correctionsIn(keyCorrectionsOf(correctionsOfStudy, o.series.study))
 	other, err2 := v.patientRow(named)
 	study, err3 := v.studyRow(o.series.study)
-	wasMoved := slices.ContainsFunc(made, func(r *CorrectionRecord) bool { return r.Kind == MoveStudy && r.Undone() && r.To != o.patient })
-	if wasMoved && other != nil && study != nil && v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict {
+	if o.wasMovedAway(made) && other != nil && study != nil && v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict {
 		w = Whose{Patient: named, Stray: true, Unconfirmed: w.Unconfirmed}
 	}
 	return w, firstError(err1, err2, err3)
 }
 
-func (s *state) whose(in *Instance) (Whose, error) {
+// ownership returns the ownership of an instance's series, or nil if it has no study.
+func (s *state) ownership(in *Instance) (*ownership, error) {
 	name := seriesName{in.StudyInstanceUID, in.SeriesInstanceUID}
 	uid, err1 := s.rulings().home(name)
 	stored, err2 := s.study(name.study)
 	home, err3 := s.study(uid)
 	if err := firstError(err1, err2, err3); stored == nil || home == nil || err != nil {
-		return Whose{}, err
+		return nil, err
 	}
 	o, err := s.rulings().ownership(name, stored, home, s.namedBy)
 	if err != nil {
-		return Whose{}, s.fault(err)
+		return nil, s.fault(err)
+	}
+	return o, nil
+}
+
+func (s *state) whose(in *Instance) (Whose, error) {
+	o, err := s.ownership(in)
+	if o == nil {
+		return Whose{}, err
 	}
 	return o.whose(in)
 }

@@ -360,6 +360,10 @@ func (w *world) sendALetterUnderAMove() {
 	if !w.isAsked(s) || !w.showsIssuer(s, second.issuer) {
 		fail("a study is filed under another person", "the letter in question counts as the patient's own")
 	}
+	w.approve(w.request(object{"kind": "erase", "patient": p.home.id + "^^^", "studies": []string{s.uid}}))
+	if !w.showsIssuer(s, second.issuer) {
+		fail(lost, "an erasure took another person's letter")
+	}
 }
 
 // showsIssuer reports whether an instance of a study is filed under an issuer.
