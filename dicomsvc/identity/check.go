@@ -56,7 +56,7 @@ func (s *Service) RunCheck(ctx context.Context) {
 			}
 			s.checker.noticed.Delete(uid)
 		}
-		if err := errors.Join(s.reviewAgain(ctx), s.dropStale(ctx)); err != nil {
+		if err := errors.Join(s.dropStale(ctx), s.reviewAgain(ctx)); err != nil {
 			return err
 		}
 		if !job.OneNode("identities")(s.cfg.Ring) {

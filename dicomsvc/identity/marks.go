@@ -309,7 +309,8 @@ func (f *finder) duplicate(ctx context.Context, id string) (Doubt, error) {
 	return Doubt{}, errors.Join(err1, err2)
 }
 
-// dropStale removes the marks that a list has found out of date.
+// dropStale removes the marks that a list has found out of date. It has their patients reviewed again,
+// because such a mark may have stood for their linked identities too.
 func (s *Service) dropStale(ctx context.Context) error {
 	if erased, err := s.cfg.Catalog.ErasedStudies(ctx); len(erased) > 0 || err != nil {
 		return err // hasMark still needs them
@@ -323,6 +324,7 @@ func (s *Service) dropStale(ctx context.Context) error {
 			return err
 		}
 		if s.checker.stale.Delete(key); !holds && was.Index != "" {
+			s.reviewLater(pair[:])
 			if changes = append(changes, record.Removal(was)); len(changes) == removedAtOnce {
 				break
 			}

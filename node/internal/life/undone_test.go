@@ -28,7 +28,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.scanATwinUnderAMergedID, w.mergeAwayAPatientWhoAskedForErasure, w.orderABareStudy,
 			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
 			w.scanABareStudyUnderAMergedID, w.importIntoAMovedMobileStudy, w.sendALetterWithAnotherIssuer,
-			w.importUnderAMoveToANewID, w.sendALetterUnderAMove,
+			w.importUnderAMoveToANewID, w.sendALetterUnderAMove, w.moveAwayTheStudyOfALinkedDuplicate,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -369,4 +369,22 @@ func (w *world) sendALetterUnderAMove() {
 // showsIssuer reports whether an instance of a study is filed under an issuer.
 func (w *world) showsIssuer(s *study, issuer string) bool {
 	return strings.Contains(w.ask(root, "GET /dicom-web/instances?includefield=00100021&StudyInstanceUID="+s.uid, nil).text, `["`+issuer+`"]`)
+}
+
+// One proposal stands for both linked IDs. It names the one that then loses its only study.
+func (w *world) moveAwayTheStudyOfALinkedDuplicate() {
+	p, other := w.newcomer("WILLOW", "WANDA", "19570203"), w.newcomer("ASPEN", "ANITA", "19870405")
+	linked, second := p.newChart("W1", hospitals[1]), p.newChart("W2", hospitals[1])
+	w.scanned(other.home, other.exactly())
+	w.scanned(linked, p.exactly())
+	s := w.scanned(p.home, p.exactly())
+	w.do(root, "POST /patient/link", object{"patient": linked.String(), "other": p.home.String(), "why": "one person"})
+	w.scanned(second, p.exactly())
+	w.moveTo(s, other.home)
+	time.Sleep(2 * time.Second)
+	w.eventually(func() {
+		if !strings.Contains(w.ask(root, "GET /api/v1/qc", nil).text, linked.String()+" and "+second.String()+" may be one person") {
+			fail(lost, "%s is not proposed as a duplicate of %s", second, linked)
+		}
+	})
 }
