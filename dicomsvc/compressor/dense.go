@@ -63,7 +63,7 @@ func PlanDense(scanner *dicom.Scanner) DensePlan {
 	}
 	l := dense.Layout{
 		Form: form, Width: number(dicom.Columns), Height: number(dicom.Rows), Planes: max(1, number(dicom.SamplesPerPixel)),
-		SampleBytes: number(dicom.BitsAllocated) / 8, BigEndian: syntax.BigEndian,
+		SampleBytes: number(dicom.BitsAllocated) / 8, BigEndian: syntax.HasBigEndianPixels(),
 	}
 	if pixels.Length >= 0 || form == dense.Interleaved {
 		rows := layoutOf(header, pixels.FrameBits)

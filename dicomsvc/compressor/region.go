@@ -27,7 +27,7 @@ func pixelRegion(scanner *dicom.Scanner) (compress.Region, bool) {
 		return region, true
 	}
 	region.Pixels = layout
-	region.Pixels.BigEndian = syntax.BigEndian && region.Pixels.SampleBytes == 2
+	region.Pixels.BigEndian = syntax.HasBigEndianPixels() && region.Pixels.SampleBytes == 2
 	if !fragments { // item headers lie between fragments
 		region.FrameBytes = pixels.FrameBits / 8
 	}

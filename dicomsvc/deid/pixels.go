@@ -47,8 +47,8 @@ func (s *source) pixels(ctx context.Context, codecs pixel.Codecs, plan pixelPlan
 		return []part{head(out, el.Tag, el.VR, math.MaxUint32), value}, nil
 	}
 	width := 1
-	if from.BigEndian && !out.BigEndian {
-		width = el.VR.Width()
+	if !out.HasBigEndianPixels() {
+		width = from.SwapWidth(el)
 	}
 	value := part{bulk.Length, func(w io.Writer) error {
 		swap := transform.NewSwapper(w, width)

@@ -25,7 +25,7 @@ func ContentDigest(r io.Reader, syntax string) (digest [sha256.Size]byte, err er
 		}
 	}
 	c := content{hash: sha256.New()}
-	if !IsNative(syntax) && !misnamed(s.syn, s.p.root, s.p.root.Get(PixelData)) {
+	if !IsNative(syntax) && !s.p.isGE && !misnamed(s.syn, s.p.root, s.p.root.Get(PixelData)) {
 		c.bytes([]byte(syntax))
 	}
 	c.dataset(s.p.root)

@@ -16,7 +16,7 @@ import (
 // a value under a sequence's tag that Implicit VR could not express.
 func (d *Dataset) Encode(dst []byte, syntax string) ([]byte, error) {
 	syn := SyntaxOf(syntax)
-	e := encoder{explicit: syn.Explicit, big: syn.BigEndian}
+	e := encoder{explicit: syn.Explicit, big: syn.BigEndian, isGE: syntax == GEBigEndianPixels}
 	if !syn.Deflated {
 		return e.dataset(dst, d, 0)
 	}
@@ -56,7 +56,10 @@ func deflated(dst, plain []byte) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-type encoder struct{ explicit, big bool }
+type encoder struct {
+	explicit, big bool
+	isGE          bool // the syntax is GEBigEndianPixels
+}
 
 func (e encoder) dataset(dst []byte, d *Dataset, depth int) ([]byte, error) {
 	if depth > depthMax {
@@ -135,6 +138,8 @@ func (e encoder) element(dst []byte, el *Element, depth int) ([]byte, error) {
 	// UN keeps Little Endian even here: its reader knows no unit to swap by.
 	if e.big && header == vr {
 		swapped(dst[at:], vr, false)
+	} else if e.isGE && el.Tag == PixelData {
+		swapped(dst[at:], OW, false)
 	}
 	if len(el.Value)%2 == 1 {
 		dst = append(dst, vr.pad())
@@ -188,7 +193,7 @@ func (e encoder) tag(dst []byte, t Tag) []byte {
 
 // AppendElementHeader appends tag, VR (when explicit) and length of an element; length 0xFFFFFFFF is the undefined one (PS3.5 7.1).
 func AppendElementHeader(dst []byte, explicit, bigEndian bool, tag Tag, vr VR, length uint32) []byte {
-	e := encoder{explicit, bigEndian}
+	e := encoder{explicit: explicit, big: bigEndian}
 	dst = e.tag(dst, tag)
 	if explicit && tag.Group() != 0xFFFE {
 		dst = append(dst, byte(vr>>8), byte(vr))

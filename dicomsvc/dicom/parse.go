@@ -22,6 +22,7 @@ type parser struct {
 	elements int // elements and items so far
 	held     int // bytes of values in memory
 	signed   bool
+	isGE     bool // the syntax is GEBigEndianPixels
 	// bare says that the first element of a stream announced as Explicit VR had none: it is Implicit VR under a wrong name.
 	bare bool
 	// sum takes long values for ContentDigest; else it is nil.
@@ -66,7 +67,7 @@ type header struct {
 func (p *parser) start(syn Syntax, lim Limits) {
 	p.lim = lim.filled()
 	p.elements, p.held, p.signed, p.bare = 0, 0, false, false
-	p.groups, p.skimming = nil, false
+	p.groups, p.skimming, p.isGE = nil, false, syn.UID == GEBigEndianPixels
 	p.root = &Dataset{}
 	p.sets, p.cells, p.bytes = nil, nil, nil
 	p.open, p.items = reused(p.open), reused(p.items)
@@ -243,10 +244,14 @@ func holdsItems(l *level, h header) bool {
 
 func (p *parser) leaf(l *level, h header) error {
 	n := int(h.length)
+	big := l.big
+	if p.isGE && h.tag == PixelData {
+		big, h.vr = true, OW
+	}
 	el := Element{Tag: h.tag, VR: h.vr}
 	if n > p.lim.ValueBytes || p.held+n > p.lim.HeaderBytes && n > spillBytes {
 		el.Bulk = &Bulk{Offset: p.src.off, Length: int64(n)}
-		if err := p.pass(h, l.big); err != nil {
+		if err := p.pass(h, big); err != nil {
 			return err
 		}
 		el.Value = p.passed()
@@ -263,7 +268,7 @@ func (p *parser) leaf(l *level, h header) error {
 	if err != nil {
 		return err
 	}
-	if l.big {
+	if big {
 		v = swapped(v, h.vr, p.alias)
 	}
 	el.Value = v

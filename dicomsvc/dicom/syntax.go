@@ -26,6 +26,9 @@ const (
 	HTJ2K                          = "1.2.840.10008.1.2.4.203"
 	RLELossless                    = "1.2.840.10008.1.2.5"
 	DeflatedImageFrame             = "1.2.840.10008.1.2.8.1"
+
+	// GEBigEndianPixels is a private syntax: Implicit VR Little Endian with big-endian Pixel Data.
+	GEBigEndianPixels = "1.2.840.113619.5.2"
 )
 
 // Syntax describes how a transfer syntax encodes a data set.
@@ -39,6 +42,21 @@ type Syntax struct {
 	// Marks are the byte strings one of which begins each frame's compressed stream; none when frames cannot be told so.
 	marks [][]byte
 }
+
+// SwapWidth returns the length of the words whose bytes must be reversed to read a bulk value as
+// Little Endian. It returns 1 if the value needs no change.
+func (s Syntax) SwapWidth(el *Element) int {
+	switch {
+	case s.BigEndian:
+		return el.VR.Width()
+	case s.UID == GEBigEndianPixels && el.Tag == PixelData: // always OW, as DCMTK reads it
+		return OW.Width()
+	}
+	return 1
+}
+
+// HasBigEndianPixels reports whether native Pixel Data is big-endian.
+func (s Syntax) HasBigEndianPixels() bool { return s.BigEndian || s.UID == GEBigEndianPixels }
 
 var (
 	marksJPEG   = [][]byte{{0xFF, 0xD8}}
@@ -123,7 +141,7 @@ var syntaxes = [...]Syntax{
 	native("1.2.840.10008.1.2.7.3", "SMPTE ST 2110-30 PCM Digital Audio", true),
 	encapsulated(DeflatedImageFrame, "Deflated Image Frame Compression", nil),
 	native("1.2.840.10008.1.20", "Papyrus 3 Implicit VR Little Endian (Retired)", false),
-	native("1.2.840.113619.5.2", "Implicit VR Little Endian with Big Endian Pixel Data (GE private)", false),
+	native(GEBigEndianPixels, "Implicit VR Little Endian with Big Endian Pixel Data (GE private)", false),
 }
 
 // LookupSyntax returns the description of a transfer syntax, and false for one the tables do not hold.

@@ -80,10 +80,7 @@ func walk(d *dicom.Dataset, path []pathStep, from dicom.Sections) (el *dicom.Ele
 
 // bulkPayload is a value that was left in the stream, turned to Little Endian.
 func (s *Server) bulkPayload(obj object, el *dicom.Element, syntax string) payload {
-	width := 1
-	if dicom.SyntaxOf(syntax).BigEndian {
-		width = el.VR.Width()
-	}
+	width := dicom.SyntaxOf(syntax).SwapWidth(el)
 	at := el.Bulk.Offset
 	return payload{size: el.Bulk.Length, ranges: width == 1, copy: func(w io.Writer, off, n int64) error {
 		return s.copySwapped(w, obj.Section(at+off, n), n, width)

@@ -65,13 +65,13 @@ func (s *Server) openPixels(r *request, in *retrieve.Instance) (*pixels, *proble
 		// Whatever the data set's syntax, the octets of native frames are Little Endian (PS3.18 §8.7.3.3.1).
 		p.syntax = dicom.ExplicitVRLittleEndian
 	}
-	if dicom.SyntaxOf(in.TransferSyntaxUID).BigEndian {
+	if stored := dicom.SyntaxOf(in.TransferSyntaxUID); stored.HasBigEndianPixels() {
 		header, bad := s.header(r)
 		if bad != nil {
 			return nil, bad
 		}
 		if el := header.Get(dicom.PixelData); el != nil {
-			p.width = el.VR.Width()
+			p.width = stored.SwapWidth(el)
 		}
 	}
 	if p.obj, err = s.archive.Open(r.Context(), r.who, retrieve.AsReceived(in)); err != nil {

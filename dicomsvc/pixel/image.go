@@ -63,10 +63,10 @@ func (c Codecs) Open(header *dicom.Dataset, frames *dicom.FrameTable, syntax str
 			im.Format.Photometric = YBRFull // every pixel has its chrominance, whatever the name says
 		}
 	}
-	if dicom.SyntaxOf(syntax).BigEndian {
-		im.big = true
+	if stored := dicom.SyntaxOf(syntax); stored.HasBigEndianPixels() {
+		im.big = stored.BigEndian
 		if el := header.Get(dicom.PixelData); el != nil {
-			im.src.Word = el.VR.Width()
+			im.src.Word = stored.SwapWidth(el)
 		}
 	}
 	return im, nil

@@ -30,7 +30,7 @@ func ExtractFrames(ctx context.Context, codecs pixel.Codecs, header *dicom.Datas
 		return nil, recodeError(err)
 	}
 	describeFrames(header, x.SourceUID, x.UID, x.Asked, x.Frames, table.Len())
-	b := rewriter{to: to, explicit: dicom.SyntaxOf(to).Explicit, big: dicom.SyntaxOf(from).BigEndian, out: &Rewritten{sections: read}}
+	b := rewriter{to: to, explicit: dicom.SyntaxOf(to).Explicit, swaps: dicom.SyntaxOf(from), out: &Rewritten{sections: read}}
 	if b.pixels, err = recodeImage(ctx, img.Only(x.Frames), header, from, to); err != nil {
 		return nil, err
 	}

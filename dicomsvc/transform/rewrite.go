@@ -33,10 +33,10 @@ type Correctable interface {
 }
 
 // Rewritable reports whether objects stored in the transfer syntax from can be sent in the syntax to without
-// a pixel being touched: from is one of the four native syntaxes (PS3.5 Annex A) and to is Explicit or
-// Implicit VR Little Endian.
+// a pixel being touched: from is one of the four native syntaxes (PS3.5 Annex A) or GE's private
+// one, and to is Explicit or Implicit VR Little Endian.
 func Rewritable(from, to string) bool {
-	return dicom.IsNative(from) && from != to && (to == dicom.ExplicitVRLittleEndian || to == dicom.ImplicitVRLittleEndian)
+	return (dicom.IsNative(from) || from == dicom.GEBigEndianPixels) && from != to && (to == dicom.ExplicitVRLittleEndian || to == dicom.ImplicitVRLittleEndian)
 }
 
 // Rewritten is an object in another transfer syntax: encoded runs of elements with bulk values between them.
@@ -88,9 +88,9 @@ func Inflate(ctx context.Context, o Stored, from string) (*Rewritten, error) {
 // element that the syntax cannot express.
 func EncodeHeader(header *dicom.Dataset, read dicom.Sections, from, to string) (*Rewritten, error) {
 	syntax := dicom.SyntaxOf(to)
-	b := rewriter{
-		to: to, explicit: syntax.Explicit, same: from == to, out: &Rewritten{sections: read},
-		big: dicom.SyntaxOf(from).BigEndian && !syntax.BigEndian, bigOut: syntax.BigEndian,
+	b := rewriter{to: to, explicit: syntax.Explicit, same: from == to, out: &Rewritten{sections: read}, bigOut: syntax.BigEndian}
+	if !syntax.HasBigEndianPixels() {
+		b.swaps = dicom.SyntaxOf(from)
 	}
 	if err := b.elements(header); err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func rewrite(ctx context.Context, codecs pixel.Codecs, o Stored, from, to string
 		return nil, err
 	}
 	b := rewriter{
-		to: to, explicit: dicom.SyntaxOf(to).Explicit, big: dicom.SyntaxOf(from).BigEndian,
+		to: to, explicit: dicom.SyntaxOf(to).Explicit, swaps: dicom.SyntaxOf(from),
 		out: &Rewritten{sections: sectionsOf(o, kept, from)}, itemSections: sectionsOf(o, kept, from),
 	}
 	if frames != nil && (frames.Encapsulated() || dicom.SyntaxOf(to).Encapsulated) {
@@ -207,10 +207,10 @@ func (r *brokenReader) Read([]byte) (int, error) { return 0, r.err }
 type rewriter struct {
 	to       string
 	explicit bool
-	big      bool     // the stored object is big endian
-	bigOut   bool     // so is what is written
-	same     bool     // what is written is in the stored transfer syntax: fragments pass as they are
-	pixels   *recoded // what takes the place of stored, else nil
+	swaps    dicom.Syntax // its bulk values are turned to Little Endian
+	bigOut   bool         // what is written is big endian
+	same     bool         // what is written is in the stored transfer syntax: fragments pass as they are
+	pixels   *recoded     // what takes the place of stored, else nil
 	stored   *dicom.Element
 	encoded  []byte
 	out      *Rewritten
@@ -299,10 +299,7 @@ func (b *rewriter) bulk(el *dicom.Element) error {
 	if el.Bulk.Encapsulated || n < 0 || n > math.MaxUint32-2 || !b.explicit && dicom.VROf(el.Tag) == dicom.SQ {
 		return fmt.Errorf("%w: element %v cannot be written in another transfer syntax", status.ErrUnsupported, el.Tag)
 	}
-	vr, width := el.VR, 1
-	if b.big {
-		width = vr.Width()
-	}
+	vr, width := el.VR, b.swaps.SwapWidth(el)
 	length := n + n%2
 	if length > math.MaxUint16 && !vr.LongLength() {
 		vr = dicom.UN // PS3.5 §6.2.2

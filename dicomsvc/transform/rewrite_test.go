@@ -238,7 +238,7 @@ func TestRewriteRefusals(t *testing.T) {
 		}
 	}
 	for from, want := range map[string]bool{
-		dicom.ImplicitVRLittleEndian: true, dicom.ExplicitVRLittleEndian: false, "1.2.840.113619.5.2": false,
+		dicom.ImplicitVRLittleEndian: true, dicom.ExplicitVRLittleEndian: false, "1.2.840.113619.5.2": true,
 		dicom.RLELossless: false, "1.2.3": false,
 	} {
 		if got := transform.Rewritable(from, dicom.ExplicitVRLittleEndian); got != want {
