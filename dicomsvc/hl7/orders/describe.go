@@ -57,7 +57,26 @@ func visitValues(m *hl7.Message, patient adt.Patient) values {
 	if len(allergies) > 0 || m.Get("AL1-3").Null() {
 		v.set(dicom.Allergies, strings.Join(allergies, `\`))
 	}
+	v.putAnimal(m)
 	return v
+}
+
+// putAnimal sets the species, breed and owner of a veterinary patient. The owner is the first NK1 with
+// the relationship OWN. If the message has a species, an NK1 without a relationship counts too.
+func (v values) putAnimal(m *hl7.Message) {
+	species, breed := m.Get("PID-35"), m.Get("PID-36")
+	v.put(dicom.PatientSpeciesDescription, species, meaning(species))
+	v.put(dicom.PatientBreedDescription, breed, meaning(breed))
+	for _, wanted := range []string{"OWN", "OWNER", ""} {
+		for _, kin := range m.All("NK1") {
+			name := tidy(kin.Field(2).PersonName(), longChars)
+			if name != "" && strings.EqualFold(kin.Field(3).Component(1).Trimmed(), wanted) && (wanted != "" || meaning(species) != "") {
+				v.set(dicom.ResponsiblePerson, name)
+				v.set(dicom.ResponsiblePersonRole, "OWNER")
+				return
+			}
+		}
+	}
 }
 
 // describe reads the attributes of a step into c.

@@ -57,6 +57,17 @@ func TestHL7Behaviour21ORMFields(t *testing.T) {
 	w.wantFor([]catalog.Key{stepKeyOf(station, "CT9")}, "A1|CT9\nFI2|CT9", accession, station)
 }
 
+func TestAnOrderDescribesAnAnimal(t *testing.T) {
+	t.Parallel()
+	w, order := newWard(t), func(n string) string { return seg("OBR", 4, "1^Hip", 18, n, 24, "DX") }
+	dog := seg("PID", 3, "D1", 5, "Rex", 35, "448771007^Dog^SCT", 36, "^Beagle")
+	w.send(orm, dog, "NK1|1|Poe^Pat|EMC", "NK1|2|Roe^Jo|OWN^Owner^HL70063", "ORC|NW|1", order("A1"))
+	w.send(orm, dog, "NK1|1|Roe^Jo", "ORC|NW|2", order("A2"))
+	w.send(orm, pid, "NK1|1|Müller^Max", "ORC|NW|3", order("A3"))
+	w.want("A1|Dog|Beagle|Roe^Jo|OWNER\nA2|Dog|Beagle|Roe^Jo|OWNER\nA3||||", accession,
+		dicom.PatientSpeciesDescription, dicom.PatientBreedDescription, dicom.ResponsiblePerson, dicom.ResponsiblePersonRole)
+}
+
 func TestHL7Behaviour21RefusesWhatDICOMCannotHold(t *testing.T) {
 	t.Parallel()
 	w := newWard(t)
