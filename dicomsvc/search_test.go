@@ -3,6 +3,7 @@ package dicomsvc_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -112,8 +113,7 @@ func TestQueriesAreCounted(t *testing.T) {
 	}
 }
 
-// Attributes that only the headers have are matched and answered where the other keys leave few series, by pages too; else every match passes
-// and the search says that it did not look.
+// Attributes that only the headers have are matched and answered, also by pages and in many series.
 func TestSearchInHeaders(t *testing.T) {
 	t.Parallel()
 	m := newCluster(t, []string{"a"}, nil).nodes[0]
@@ -133,7 +133,8 @@ func TestSearchInHeaders(t *testing.T) {
 		want, matched int
 	}{
 		{"1.2.3.4", "80", 0, 0, true, 3, 3}, {"1.2.3.4", "80", 1, 1, true, 1, 2}, {"1.2.3.4", "70-", 0, 0, true, 0, 0}, {"1.2.3.4", "", 0, 0, true, 5, 5},
-		{"", "80", 0, 0, false, 25, 25}, {"", "80", 20, 2, false, 2, 22}, {"", "", 3, 2, true, 2, 5},
+		{"", "80", 0, 0, true, 13, 13}, {"", "80", 10, 2, true, 2, 12}, {"", "", 3, 2, true, 2, 5}, {"", "", 0, 0, true, 25, 25},
+		{"", "80", math.MaxInt, 0, true, 0, 13},
 	} {
 		var stats catalog.Stats
 		q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Offset: tt.offset, Limit: tt.limit, Stats: &stats, Keys: []catalog.Key{

@@ -190,7 +190,7 @@ func (a *answer) header(more bool) {
 // foresee finds out, before the header of a long answer leaves, whether there will be more than the cap.
 func (a *answer) foresee() error {
 	more := false
-	if a.capped && !a.stats.Described { // those are all there are
+	if a.capped {
 		q := a.query.query
 		q.Offset, q.Limit = q.Offset+a.query.limit, 1
 		for _, err := range a.server.archive.Search(access.Undisclosed(a.request.Context()), a.request.who, &q) {

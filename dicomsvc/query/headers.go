@@ -3,29 +3,44 @@ package query
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
-// headerSearch completes a search for instances that has keys which only their headers answer. It holds the matches of the other keys back
-// until it knows that they are few enough for their headers to be read; too many pass as they are.
+// ErrTooBroad refuses a query that would read too many headers. Its text fits an Error Comment.
+var ErrTooBroad error = tooBroad{}
+
+type tooBroad struct{}
+
+func (tooBroad) Error() string {
+	return "too many images for these keys; add a Patient ID or study UID"
+}
+func (tooBroad) Unwrap() error { return status.ErrLimit }
+
+// headerSearch completes a search for instances that has keys which only their headers answer. It holds
+// back the matches of the other keys, and reads their headers. A key with a value is matched, or the
+// search fails. Only return keys are left out if the matches are too many.
 type headerSearch struct {
-	service *Service
-	ctx     context.Context // of the search
-	who     catalog.Principal
-	query   *catalog.Query
-	keys    []catalog.Key // for the headers
-	filters bool          // some of keys have values
-	yield   func(*catalog.Match, error) bool
+	service  *Service
+	ctx      context.Context // of the search
+	who      catalog.Principal
+	query    *catalog.Query
+	keys     []catalog.Key // for the headers
+	filters  bool          // some of keys have values
+	isNarrow bool          // the query names its patients, studies or series
+	yield    func(*catalog.Match, error) bool
 
 	held    []*catalog.Match
 	series  map[string]bool // of held
 	passing bool
+	err     error // has ended the search; flush returns it
 	matched int
-	hidden  int // matches that were not yielded
+	hidden  int // matches that were taken, but not yielded
 }
 
 // byHeaders returns the search that q takes besides the catalog's, nil for none.
@@ -34,15 +49,24 @@ func (s *Service) byHeaders(ctx context.Context, p catalog.Principal, q *catalog
 	for _, k := range q.Keys {
 		if q.Level == catalog.LevelImage && catalog.InHeaders(k.Tag) {
 			h.keys = append(h.keys, k)
-			h.filters = h.filters || len(k.Values)+len(k.Item) > 0
+			h.filters = h.filters || restricts(k)
 		}
+		h.isNarrow = h.isNarrow || slices.Contains(narrowKeys, k.Tag) && len(k.Values) > 0 &&
+			!slices.ContainsFunc(k.Values, func(v string) bool { return v == "" || strings.ContainsAny(v, "*?") })
 	}
-	// A page this far in exists only when there are too many matches to read their headers.
-	if h.keys == nil || h.filters && q.Offset > headersMatchedMax {
+	if h.keys == nil {
 		return nil
 	}
 	return h
 }
+
+// restricts reports whether a key can exclude anything (PS3.4 §C.2.2.2.3).
+func restricts(k catalog.Key) bool {
+	return slices.ContainsFunc(k.Item, restricts) ||
+		slices.ContainsFunc(k.Values, func(v string) bool { return v != "" }) && !slices.Contains(k.Values, "*")
+}
+
+var narrowKeys = []dicom.Tag{dicom.PatientID, dicom.AccessionNumber, dicom.StudyInstanceUID, dicom.SeriesInstanceUID, dicom.SOPInstanceUID}
 
 // first returns what to ask the catalog for, and who takes it. The page that was asked for is one of what matches the headers, too.
 func (h *headerSearch) first() (*catalog.Query, func(*catalog.Match, error) bool) {
@@ -54,16 +78,31 @@ func (h *headerSearch) first() (*catalog.Query, func(*catalog.Match, error) bool
 }
 
 func (h *headerSearch) take(m *catalog.Match, err error) bool {
-	switch {
-	case err != nil:
+	if err != nil {
 		h.held, h.passing = nil, true
 		return h.yield(nil, err)
-	case h.passing:
+	}
+	if h.hidden++; h.passing {
 		return h.give(m)
 	}
 	h.held = append(h.held, m)
 	h.series[m.SeriesInstanceUID] = true
-	return len(h.held) <= headersMatchedMax && len(h.series) <= headersSeriesMax || h.pass()
+	seriesMax := headersReturnedMax
+	if h.filters || h.isNarrow {
+		seriesMax = headersSeriesMax
+	}
+	switch {
+	case len(h.held) <= headersMatchedMax && len(h.series) <= seriesMax:
+		return true
+	case !h.filters:
+		return h.pass()
+	case !h.isNarrow:
+		h.err = ErrTooBroad
+		return false
+	}
+	more, err := h.flush()
+	h.err = err
+	return more
 }
 
 // pass gives what was held back, and all that follows, as the catalog has it.
@@ -76,6 +115,7 @@ func (h *headerSearch) pass() bool {
 // give yields a match when it is on the page that was asked for. It returns false behind the last one.
 func (h *headerSearch) give(m *catalog.Match) bool {
 	if !h.filters {
+		h.hidden--
 		return h.yield(m, nil)
 	}
 	h.matched++
@@ -83,39 +123,42 @@ func (h *headerSearch) give(m *catalog.Match) bool {
 		h.query.Stats.Matched++
 	}
 	if h.matched <= h.query.Offset {
-		h.hidden++
 		return true
 	}
+	h.hidden--
 	return h.yield(m, nil) && (h.query.Limit == 0 || h.matched-h.query.Offset < h.query.Limit)
 }
 
-// finish reads the headers of what is held back when the catalog has given everything.
-func (h *headerSearch) finish() error {
-	if h.passing {
-		return nil
+// flush reads the headers of what is held back, and gives what matches. It reports whether the search
+// goes on.
+func (h *headerSearch) flush() (more bool, _ error) {
+	if h.passing || h.err != nil {
+		return false, h.err
 	}
 	filter, err := catalog.NewExtendedFilter(h.keys, h.query.Extended)
 	if err != nil {
-		return err
+		return false, err
 	}
 	found, err := h.read()
-	if h.ctx.Err() != nil {
-		return context.Cause(h.ctx)
-	}
-	if err != nil { // other keys can be answered all the same
+	switch {
+	case h.ctx.Err() != nil:
+		return false, context.Cause(h.ctx)
+	case err != nil && h.filters:
+		return false, err
+	case err != nil: // other keys can be answered all the same
 		h.service.cfg.Log.Warn("headers not read for a query", "err", err)
-		h.pass()
-		return nil
+		return h.pass(), nil
 	}
 	if h.query.Stats != nil {
 		h.query.Stats.Described = true
 	}
-	for i, m := range h.held {
+	held := h.held
+	h.held = nil
+	clear(h.series)
+	for i, m := range held {
 		d := found[i]
 		if h.filters {
-			b, err := d.Encode(nil, dicom.ExplicitVRLittleEndian)
-			if err != nil || !filter.Match(b) {
-				h.hidden++
+			if b, err := d.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil || !filter.Match(b) {
 				continue
 			}
 		}
@@ -123,10 +166,11 @@ func (h *headerSearch) finish() error {
 			m.Attributes.Set(el)
 		}
 		if !h.give(m) {
-			break
+			h.passing = true
+			return false, nil
 		}
 	}
-	return nil
+	return true, nil
 }
 
 // read returns what the headers of held say for the keys.

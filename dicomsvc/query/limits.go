@@ -10,10 +10,12 @@ const (
 	// readerLease is how long a query under way keeps its reader, which holds a snapshot of the database;
 	// then it goes on with a new one.
 	readerLease = 10 * time.Second
-	// headersMatchedMax is how many instances a query looks for in their headers when the catalog does not have an attribute, and headersSeriesMax of
-	// how many series, each of which may take a read from another site: a long CT, or a study. Their matches take some 15 MB.
-	headersMatchedMax = 5000
-	headersSeriesMax  = 20
+	// headersMatchedMax is how many instances a query holds while it reads their headers: some 15 MB.
+	// A query that names no patient, study or series may read them in headersSeriesMax series, each of
+	// which can take a read from another site. It gets headersReturnedMax series if no key has a value.
+	headersMatchedMax  = 5000
+	headersSeriesMax   = 1000
+	headersReturnedMax = 20
 	// arrivalPauseMin and arrivalPauseMax bound the growing pause between two looks for the instances
 	// that a migration has fetched.
 	arrivalPauseMin, arrivalPauseMax = 10 * time.Millisecond, 500 * time.Millisecond

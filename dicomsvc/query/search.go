@@ -82,7 +82,7 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		}
 		c.Instances -= view.heldBack()
 		if headers != nil && err == nil {
-			err = headers.finish()
+			_, err = headers.flush()
 			c.Instances -= headers.hidden
 		}
 		if absent != nil && err == nil {

@@ -14,8 +14,8 @@ func Supports(tag dicom.Tag, level catalog.Level) (matched, returned bool) {
 	return catalog.Supports(tag, level)
 }
 
-// InHeaders reports whether a key is for an attribute that Search matches and gives only where QueryStats.Described says so: at IMAGE
-// level, when the other keys leave few enough instances for their headers to be read.
+// InHeaders reports whether a key is for an attribute that Search reads from the headers, at IMAGE level.
+// A key with a value is matched, or the search fails. A return key is given if QueryStats.Described says so.
 func InHeaders(tag dicom.Tag) bool { return catalog.InHeaders(tag) }
 
 // Scopes reports whether the view of an AE can tell studies apart by an attribute.
