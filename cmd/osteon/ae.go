@@ -23,6 +23,7 @@ import (
 
 type aeCmd struct {
 	Add    aeAddCmd    `cmd:"" help:"Register a device: who may connect, from which addresses, for which services, and where the ring can reach it."`
+	Set    aeSetCmd    `cmd:"" help:"Change the given settings of a device, and keep the others. Give a list in full. An empty value restores a default, but --from and --view need the value any."`
 	List   aeListCmd   `cmd:"" help:"List the devices that are registered with the ring or in this node's configuration."`
 	Show   aeShowCmd   `cmd:"" help:"Show all settings of a device."`
 	Remove aeRemoveCmd `cmd:"" help:"Unregister a device. The studies that it stored are kept."`
@@ -35,16 +36,21 @@ type aeCmd struct {
 }
 
 type aeAddCmd struct {
+	aeFlags
+	Replace bool `help:"Replace all settings of a device that is already registered under this title."`
+}
+
+// aeFlags are the settings of a device.
+type aeFlags struct {
 	Title      string   `arg:"" help:"AE title of the device: 1 to 16 characters, case-sensitive."`
 	Address    []string `help:"Address at which the device listens. Repeat for fallback addresses, which are tried in order. Without an address, nothing can be sent to the device." placeholder:"HOST:PORT"`
-	From       []string `help:"IP addresses or networks (CIDR) from which the device may connect, separated by commas, or any. Default: the IP addresses in --address." placeholder:"NETWORK"`
+	From       []string `help:"IP addresses or networks (CIDR) from which the device may connect, separated by commas, or any. Default for a new device: the IP addresses in --address." placeholder:"NETWORK"`
 	Allow      []string `help:"Services that the device may use: store, query, retrieve, commitment, worklist, mpps. Add quality to let it see images that were rejected for quality, and links to let its queries follow patient links. Default: all except these two." values:"store,query,retrieve,commitment,worklist,mpps,quality,links" placeholder:"SERVICE"`
 	Alias      []string `help:"Another AE title by which the device may call this ring, such as the title of your previous archive." placeholder:"TITLE"`
 	Issuer     string   `help:"Issuer of Patient ID (0010,0021) to assume when the device sends none."`
 	Commitment string   `help:"Address to which the device's Storage Commitment reports are sent. Default: the --address." placeholder:"HOST:PORT"`
 	aeMoreFlags
 	aeWebFlags
-	Replace bool `help:"Replace all settings of a device that is already registered under this title."`
 }
 
 func (c aeAddCmd) Run(ctx context.Context, g *Globals) error {
@@ -66,19 +72,25 @@ func (c aeAddCmd) Run(ctx context.Context, g *Globals) error {
 // anywhere as the value of --from binds a title to no address.
 const anywhere = "any"
 
-func (c aeAddCmd) request() (admin.AEAdd, error) {
-	add := admin.AEAdd{Replace: c.Replace, AE: config.AE{
-		Title: c.Title, From: c.From, Services: c.Allow, Aliases: c.Alias, Issuer: c.Issuer, Commitment: c.Commitment,
-	}}
-	if err := c.aeMoreFlags.apply(&add.AE); err != nil {
-		return add, err
+// record returns the AE as the flags describe it, without defaults.
+func (f aeFlags) record() (ae config.AE, web *admin.DICOMweb, err error) {
+	ae = config.AE{Title: f.Title, From: f.From, Services: f.Allow, Aliases: f.Alias, Issuer: f.Issuer, Commitment: f.Commitment}
+	if len(f.Address) > 0 {
+		ae.Address, ae.Addresses = f.Address[0], f.Address[1:]
 	}
-	var err error
-	if add.DICOMweb, err = c.aeWebFlags.settings(); err != nil {
-		return add, err
+	if err = f.aeMoreFlags.apply(&ae); err == nil {
+		web, err = f.aeWebFlags.settings()
 	}
-	if len(c.Address) > 0 {
-		add.Address, add.Addresses = c.Address[0], c.Address[1:]
+	return ae, web, err
+}
+
+func (c aeAddCmd) request() (add admin.AEAdd, err error) {
+	add.Replace = c.Replace
+	if c.DICOMweb == "" && c.aeWebFlags != (aeWebFlags{}) {
+		return add, fmt.Errorf("%w: a token, user or CA for DICOMweb needs --dicomweb URL", term.ErrUsage)
+	}
+	if add.AE, add.DICOMweb, err = c.record(); err != nil {
+		return add, err
 	}
 	if slices.Equal(c.From, []string{anywhere}) {
 		add.From = nil

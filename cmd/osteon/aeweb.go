@@ -1,10 +1,8 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 
-	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/node/admin"
 )
@@ -28,9 +26,6 @@ type aeWebFlags struct {
 func (f aeWebFlags) settings() (web *admin.DICOMweb, err error) {
 	if f == (aeWebFlags{}) {
 		return nil, nil
-	}
-	if f.DICOMweb == "" {
-		return nil, fmt.Errorf("%w: a token, user or CA for DICOMweb needs --dicomweb URL", term.ErrUsage)
 	}
 	read := func(path string, limit int64) (text string) {
 		if err == nil {

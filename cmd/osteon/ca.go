@@ -13,7 +13,7 @@ import (
 )
 
 type caCmd struct {
-	Add    caAddCmd    `cmd:"" help:"Register a CA with the ring. Then use osteon ae add --ca NAME to accept its certificates for a device."`
+	Add    caAddCmd    `cmd:"" help:"Register a CA with the ring. Then use osteon ae set --ca NAME to accept its certificates for a device."`
 	List   caListCmd   `cmd:"" help:"List the registered CAs and the devices that use them."`
 	Remove caRemoveCmd `cmd:"" help:"Unregister a CA."`
 	Export caExportCmd `cmd:"" help:"Print the certificate of the ring's service CA, which browsers and devices need to trust the nodes."`

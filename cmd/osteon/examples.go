@@ -247,6 +247,9 @@ var examples = map[string][]example{
 		{"Register a workstation that also receives images by C-MOVE.", "osteon ae add VIEWER1 --address 10.0.5.40:11112"},
 		{"Register another archive that speaks DICOMweb.", "osteon ae add OLDWEB --dicomweb https://pacs.example.org/dicom-web"},
 	},
+	"ae set": {
+		{"Let a scanner also report its examinations.", "osteon ae set CT1 --allow store,worklist,mpps"},
+	},
 	"ae list": {
 		{"List the registered devices.", "osteon ae list"},
 	},

@@ -68,7 +68,7 @@ func tlsAdvice(err error) Advice {
 	case errors.As(err, &told), errors.As(err, &operation) && operation.Op == "remote error":
 		return Advice{"the peer refused: " + why.Error(), "configure the peer to trust this node's certificate, and see its log"}
 	}
-	return Advice{why.Error(), "configure the peer for TLS 1.3, or 1.2 with ECDHE and AES-GCM; record its certificate with osteon ae add --certificate or its CA with osteon ca add; old machines need dimse.tls.legacy"}
+	return Advice{why.Error(), "configure the peer for TLS 1.3, or 1.2 with ECDHE and AES-GCM; record its certificate with osteon ae set --certificate or its CA with osteon ca add; old machines need dimse.tls.legacy"}
 }
 
 func (s *Server) noteEvicted(host string) {
@@ -166,7 +166,7 @@ var meanings = map[uint16][2]string{
 	StatusInvalidInstance:    {"invalid SOP instance", "correct the SOP Instance UID at the sender: digits and dots, at most 64 characters"},
 	StatusInvalidArgument:    {"invalid argument value", "correct the data set at the sender"},
 	StatusClassNotSupported:  {"SOP class not supported", "use a SOP class of the conformance statement, in a presentation context of its own"},
-	StatusNotAuthorized:      {"refused: not authorized", "allow the service for this AE: osteon ae add --replace with --allow"},
+	StatusNotAuthorized:      {"refused: not authorized", "allow the service for this AE: osteon ae set with --allow and all its services"},
 	StatusDuplicateInvoke:    {"duplicate invocation", "report this to the peer's vendor: concurrent operations need different message IDs"},
 	StatusUnrecognized:       {"unrecognized operation", "report this to the vendor of the peer's software"},
 	StatusResourceLimitation: {"resource limitation", "configure the peer to run fewer operations at once, or to open another association"},

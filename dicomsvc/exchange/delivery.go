@@ -270,7 +270,7 @@ func (s *Deliverer) askCommitment(ctx context.Context, d *Delivery, list []dimse
 	}
 	defer client.Close()
 	if !client.Accepts(dimse.StorageCommitmentClass, "") {
-		return fmt.Errorf("%w: it refuses Storage Commitment requests; remove commitment from its notifications (osteon ae add --replace --notify)", ErrNotTaken)
+		return fmt.Errorf("%w: it refuses Storage Commitment requests; remove commitment from its notifications (osteon ae set --notify)", ErrNotTaken)
 	}
 	for _, r := range requests {
 		if err := client.RequestCommitment(ctx, r); err != nil {

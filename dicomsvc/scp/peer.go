@@ -83,10 +83,10 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 			"configure the peer to call "+s.cfg.AETitle+", register the title as its alias, or set dimse.strict_called: false in the configuration")
 	case p.Elsewhere:
 		return reject(dul.RejectCallingAE(), "the calling title is registered for other addresses",
-			"if this is the AE, register its address: osteon ae add --replace with --from; otherwise find out who is using its title")
+			"if this is the AE, register its address: osteon ae set with --from and all its addresses; otherwise find out who is using its title")
 	case p.unproven != nil:
 		return reject(dul.RejectCallingAE(), "the caller could not be authenticated as this AE: "+p.unproven.Error(),
-			"if this is the AE, record its certificate: osteon ae add --replace with --certificate or --ca; otherwise find out who is using its title")
+			"if this is the AE, record its certificate: osteon ae set with --certificate or --ca; otherwise find out who is using its title")
 	case p.Known || s.cfg.Promiscuous:
 		return nil
 	case !s.cfg.Settled():

@@ -75,7 +75,7 @@ func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, p *parcel
 func (s *Server) addressesOf(title string) ([]string, error) {
 	addresses := s.cfg.Destination(title)
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("%w: no address of the AE is registered: osteon ae add --replace %s --address HOST:PORT", status.ErrNotFound, title)
+		return nil, fmt.Errorf("%w: no address of the AE is registered: osteon ae set %s --address HOST:PORT", status.ErrNotFound, title)
 	}
 	return addresses, nil
 }

@@ -181,7 +181,7 @@ func (s *Server) noteContexts(r *dul.Request, answer *dul.Acceptance) {
 			accepted = true
 		case dul.ContextUserRejection:
 			s.notePresentation(r, "1", "user-rejection", dimse.Advice{Why: "this AE requested a service that it may not use",
-				Do: "to allow the service, run osteon ae add --replace with --allow"})
+				Do: "to allow the service, run osteon ae set with --allow and all services that the AE needs"})
 			return
 		case dul.ContextTransferSyntaxes:
 			code, words = "4", "transfer-syntaxes-not-supported (provider rejection)"

@@ -103,6 +103,11 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 		return ListedAE{}, fmt.Errorf("%w: views: %w", config.ErrUsage, err)
 	}
 	req.webDefaults()
+	return h.put(c, req)
+}
+
+// put checks an AE and records it.
+func (h *aeAPI) put(c call, req AEAdd) (ListedAE, error) {
 	record, err := req.Record()
 	if err != nil {
 		return ListedAE{}, fmt.Errorf("%w: %w", config.ErrUsage, err)
@@ -115,7 +120,7 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	}
 	known, err := h.showAE(c, req.Title)
 	if err == nil && known.Source == SourceRing && !req.Replace {
-		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; see osteon ae show %s, and add --replace to overwrite it", config.ErrUsage, req.Title, req.Title)
+		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; change it with osteon ae set %s", config.ErrUsage, req.Title, req.Title)
 	}
 	web, err := h.webCommands(record.Title, req.DICOMweb)
 	if err != nil {

@@ -55,7 +55,7 @@ func (h *aeAPI) addCA(c call, req CAAdd) (CA, error) {
 	case err != nil:
 		return CA{}, fmt.Errorf("%w: the certificate cannot be read: %w", config.ErrUsage, err)
 	case !cert.IsCA:
-		return CA{}, fmt.Errorf("%w: this is not a CA certificate; to register an AE's own certificate, use osteon ae add --certificate", config.ErrUsage)
+		return CA{}, fmt.Errorf("%w: this is not a CA certificate; to register an AE's own certificate, use osteon ae set --certificate", config.ErrUsage)
 	case len(req.Certificate) > catalog.MaxCertificateBytes:
 		return CA{}, fmt.Errorf("%w: the certificate has more than %d bytes", config.ErrUsage, catalog.MaxCertificateBytes)
 	}
@@ -84,7 +84,7 @@ func (h *aeAPI) removeCA(c call) (none, error) {
 		return none{}, fmt.Errorf("%w: no CA is named %.60q; see osteon ca list", config.ErrNotFound, name)
 	}
 	if users := list[i].UsedBy; len(users) > 0 {
-		return none{}, fmt.Errorf("%w: the CA %s is used by %v: change these AEs first (osteon ae add --replace)", config.ErrUsage, name, users)
+		return none{}, fmt.Errorf("%w: the CA %s is used by %v: change these AEs first (osteon ae set --ca)", config.ErrUsage, name, users)
 	}
 	if err := h.member.Do(c.ctx, c.by, catalog.RemoveCA{Name: name}); err != nil {
 		return none{}, fmt.Errorf("remove the CA: %w", err)

@@ -35,6 +35,11 @@ func (a aeClient) AddAE(ctx context.Context, add AEAdd) (ae ListedAE, err error)
 	return ae, a.call(ctx, "POST", "/v1/ae", add, &ae)
 }
 
+// ChangeAE changes some settings of an AE, and returns it as recorded. Errors: ErrNotFound, ErrUsage, ErrRing.
+func (a aeClient) ChangeAE(ctx context.Context, title string, change AEChange) (ae ListedAE, err error) {
+	return ae, a.call(ctx, "POST", "/v1/ae/"+url.PathEscape(title), change, &ae)
+}
+
 // RemoveAE takes an AE out of the registry. Errors: ErrNotFound, ErrUsage for one of the configuration, ErrRing.
 func (a aeClient) RemoveAE(ctx context.Context, title string) error {
 	var none struct{}

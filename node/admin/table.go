@@ -393,6 +393,7 @@ func table(h handlers) []Route {
 		{"GET", "/v1/ae", access.Observe, "List the registered AEs.", answer(h.ae.list)},
 		{"POST", "/v1/ae", access.Admin, "Register or replace an AE.", answerTo(aeBytesMax, h.ae.add)},
 		{"GET", "/v1/ae/{title}", access.Observe, "Show an AE.", answer(h.ae.show)},
+		{"POST", "/v1/ae/{title}", access.Admin, "Change some settings of an AE.", answerTo(aeBytesMax, h.ae.change)},
 		{"DELETE", "/v1/ae/{title}", access.Admin, "Remove an AE.", answer(h.ae.remove)},
 		{"POST", "/v1/ae/{title}/test", access.Operate, "Call an AE with C-ECHO.", answer(h.ae.test)},
 		{"GET", "/v1/ae-log", access.Observe, "List the callers that the nodes refused.",

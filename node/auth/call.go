@@ -36,7 +36,7 @@ func (d *Dialer) Call(ctx context.Context, self string, c notify.Call) (*dimse.C
 		c.Title = ae.CommitmentTitle
 	}
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("%w: no address of the AE is registered: osteon ae add --replace %s --address HOST:PORT", config.ErrNotFound, c.Title)
+		return nil, fmt.Errorf("%w: no address of the AE is registered: osteon ae set %s --address HOST:PORT", config.ErrNotFound, ae.Title)
 	}
 	c.Calling = cmp.Or(c.Calling, self)
 	var errs []error

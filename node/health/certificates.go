@@ -56,7 +56,7 @@ func (rep *Reporter) examineCertificates(note noting) {
 	for _, name := range slices.Sorted(maps.Keys(cas)) {
 		if slices.ContainsFunc(aes, func(ae auth.Entry) bool { return slices.Contains(ae.TLS.CAs, name) }) {
 			h, found := judgeExpiry(cas[name].NotAfter, now)
-			note("CA "+name, h, "Add the new CA with osteon ca add. Then list both CAs in each AE that uses this one (osteon ae add --replace).",
+			note("CA "+name, h, "Add the new CA with osteon ca add. Then list both CAs in each AE that uses this one (osteon ae set --ca).",
 				"the certificate %s", found)
 		}
 	}

@@ -122,6 +122,7 @@ test("a newcomer sets a ring up in the browser", async (t) => {
   await t.test("a scanner is registered, and a step opens again when its work is undone", async () => {
     await press("Add a device");
     await type("AE title", "CT1");
+    await type("May call from", "127.0.0.1");
     await press("Add device");
     await stepShows("Connect a scanner", "Done");
     await stepShows("Connect a scanner", (await ask("status")).dimse.split(":")[1]);

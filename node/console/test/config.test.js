@@ -56,10 +56,13 @@ test("an admin adds, tests, edits and removes an AE", async (t) => {
   const page = await open(t, "/aes");
   await press(page, "Add a device");
   await type(page, "AE title", "<b>CT1");
-  await type(page, "Address and port", "no port");
+  await press(page, "Add device");
+  await page.getByRole("alert").getByText(/Enter the IP address that the device may call from/).waitFor();
+  await type(page, "Address and port", "127.0.0.1");
   await press(page, "Add device");
   await page.getByRole("alert").getByText(/is not host:port/).waitFor();
   await type(page, "Address and port", ring.nodes[0].dimse);
+  await page.getByLabel("Kind of device").selectOption("Another archive");
   await page.getByLabel("Retrieve studies").uncheck();
   await checkAccessible(page);
   await press(page, "Add device");
@@ -72,13 +75,14 @@ test("an admin adds, tests, edits and removes an AE", async (t) => {
   await press(page, "Register this caller: OSTEON");
   await press(page, "Add device");
   await page.getByText("Now registered").waitFor();
-  assert.deepEqual((await json("ae", "show", "OSTEON")).from, ["127.0.0.1/32"]);
+  const scanner = await json("ae", "show", "OSTEON");
+  assert.deepEqual([scanner.services, scanner.from], [["store", "commitment", "worklist", "mpps"], ["127.0.0.1/32"]]);
   await visit(page, "/aes");
   await press(page, "Test <b>CT1");
   await page.getByText("<b>CT1 answers").waitFor();
   await press(page, "Close");
   const { services, from } = await json("ae", "show", "<b>CT1");
-  assert.deepEqual([services, from], [["store", "query", "commitment", "worklist", "mpps"], ["127.0.0.1/32"]]);
+  assert.deepEqual([services, from], [["store", "query", "commitment"], ["127.0.0.1/32"]]);
 
   // An edit keeps the settings that it does not touch.
   await ring.osteon(["ae", "add", "WS1", "--from", "10.1.2.3", "--view", "InstitutionName=A, B", "--issuer", "NORTH"]);

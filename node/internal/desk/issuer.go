@@ -41,7 +41,7 @@ func (d *Desk) Assign(ctx context.Context, p catalog.Principal, a Assignment, is
 	}
 	ae, _ := d.cfg.Guard.Directory().Lookup(parse.Trim(a.Sender))
 	if ae.Issuer == "" {
-		return Outcome{}, badRequest(fmt.Sprintf("no AE %.20q is registered with an issuer; give it one first, as osteon ae add --help shows", a.Sender))
+		return Outcome{}, badRequest(fmt.Sprintf("no AE %.20q is registered with an issuer; give it one first with osteon ae set --issuer", a.Sender))
 	}
 	d.cfg.Curate.RaiseQuestions(ctx)
 	uids, err := d.cfg.Catalog.StudiesAfter(ctx, a.After, examinedMax)

@@ -6,7 +6,7 @@ import { h } from "../lib/dom.js";
 import { choice, field, input, select } from "../lib/form.js";
 import { banner, disclosure, facts, table, toast } from "../lib/ui.js";
 import {
-  ackPolicies, addressesOf, degradedPolicies, notices, originsOf, services, settingsOf, usualServices, webAuths,
+  ackPolicies, addressesOf, degradedPolicies, deviceKinds, notices, originsOf, services, settingsOf, webAuths,
 } from "./aes-words.js";
 import { checkbox, checkboxes, columns, linesInput, nameInput, requireUnchanged, valuesOf } from "./config-parts.js";
 
@@ -21,7 +21,7 @@ import { checkbox, checkboxes, columns, linesInput, nameInput, requireUnchanged,
  * @returns {Promise<boolean>}
  */
 export function addAE(taken, known) {
-  const ae = { title: "", address: "", services: usualServices, ...known };
+  const ae = { title: "", address: "", services: deviceKinds.Scanner, ...known };
   const title = nameInput(taken, { value: ae.title, maxlength: 16, pattern: null, title: null, placeholder: "CT1" });
   const settings = settingsEditor(ae);
   const warning = known && banner("warn", "Register only a device that you know",
@@ -114,7 +114,17 @@ function settingsEditor(ae) {
     .map((editor) => editor(ae));
   return {
     content: parts.map((part) => part.content),
-    read: () => Object.assign({}, ...parts.map((part) => part.read())),
+    read() {
+      /** @type {Partial<AE>} */
+      const read = Object.assign({}, ...parts.map((part) => part.read()));
+      // The node reads an empty list as "any address", unless the device only speaks DICOMweb.
+      const isWebOnly = Boolean(read.dicomweb) && !read.address;
+      if (read.from?.length === 0 && !isWebOnly) {
+        throw new Error('Enter the IP address that the device may call from, or "any"');
+      }
+      if (read.from?.join().toLowerCase() === "any") read.from = isWebOnly ? ["0.0.0.0/0", "::/0"] : [];
+      return read;
+    },
   };
 }
 
@@ -142,20 +152,28 @@ function ipAddresses(addresses) {
  */
 function connectionEditor(ae) {
   const addresses = input({ value: addressesOf(ae).join(", "), placeholder: "10.1.2.3:104" });
-  const from = input({ value: originsOf(ae), placeholder: "Any address" });
+  const isNew = !("source" in ae);
+  const from = input({ value: originsOf(ae) || (isNew ? "" : "any"), placeholder: "10.1.2.3" });
   // As with osteon ae add, a new device may by default call only from its own IP addresses.
   let followsAddress = ae.title === "";
   from.addEventListener("input", () => (followsAddress = false));
   addresses.addEventListener("input", () => {
     if (followsAddress) from.value = ipAddresses(valuesOf(addresses)).join(", ");
   });
-  const allowed = checkboxes("The device may", services, ae.services ?? []);
+  let allowed = checkboxes("The device may", services, ae.services ?? []);
+  const shown = h("div", null, allowed.content);
+  const kind = select(Object.keys(deviceKinds).map((name) => [name, name]));
+  kind.addEventListener("change", () => {
+    allowed = checkboxes("The device may", services, deviceKinds[kind.value]);
+    shown.replaceChildren(h("div", null, allowed.content));
+  });
   return {
     content: [
+      isNew && columns(field("Kind of device", kind, "A scanner cannot search for studies or retrieve them.")),
       columns(
         field("Address and port", addresses, "Needed to test it, and to send it studies and reports."),
-        field("May call from", from, "IP addresses or networks, separated by commas.")),
-      allowed.content,
+        field("May call from", from, 'IP addresses or networks, separated by commas, or "any".')),
+      shown,
     ],
     read() {
       // The node reads an empty list as "all services".

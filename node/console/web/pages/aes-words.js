@@ -18,6 +18,13 @@ export const services = {
 
 export const usualServices = Object.keys(services).filter((name) => name !== "quality" && name !== "links");
 
+/** @type {Record<string, string[]>} the services that each kind of device starts with */
+export const deviceKinds = {
+  "Scanner": ["store", "commitment", "worklist", "mpps"],
+  "Workstation or viewer": ["store", "query", "retrieve"],
+  "Another archive": ["store", "commitment", "query", "retrieve"],
+};
+
 /** @type {Record<string, string[]>} */
 export const notices = {
   studies: ["Each complete study"],
