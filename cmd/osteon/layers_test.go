@@ -258,7 +258,7 @@ var gates = map[string][]string{
 	"github.com/hashicorp/go-hclog":           {"raft/ring"},
 	"golang.org/x/text/encoding":              {"dicomsvc/dicom", "dicomsvc/hl7", "raft/internal/linkage"},
 	"github.com/ikawaha/kagome-dict":          {"raft/internal/linkage"},
-	"github.com/mozillazg/go-unidecode":       {"raft/internal/linkage"},
+	"github.com/mozillazg/go-unidecode":       {"raft/internal/linkage", "dicomsvc/scp"},
 	"github.com/cockroachdb/pebble/v2/vfs":    nil, // the file system seam: anywhere
 	"github.com/cockroachdb/pebble/v2/bloom":  {"raft/catalog", "raft/ring", "raft/local"},
 }

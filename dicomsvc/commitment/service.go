@@ -155,6 +155,12 @@ func (s *Service) Accept(ctx context.Context, r Request) (answered func(report f
 	}, nil
 }
 
+// CanCall reports whether an AE has an address at which it can get a report.
+func (s *Service) CanCall(title string) bool {
+	ae, _ := s.cfg.Guard.Directory().Lookup(title)
+	return ae.Commitment != "" || len(ae.Addresses) > 0
+}
+
 // journalCommitment makes a request durable, as the log entry that the ring gets.
 func (s *Service) journalCommitment(ctx context.Context, ae string, c catalog.CommitmentRequest) error {
 	entry, err := catalog.Encode(catalog.Batch{Commands: []catalog.Command{c}})

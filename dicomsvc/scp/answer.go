@@ -1,8 +1,6 @@
 package scp
 
 import (
-	"slices"
-
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 )
@@ -10,7 +8,7 @@ import (
 // answer is the identifier of one match (PS3.4 §C.4.1.1.3.2): every requested key, empty when it is not known,
 // the unique keys down to the level, Query/Retrieve Level, Retrieve AE Title, and Specific Character Set
 // where the text needs one.
-func (s *Server) answer(q *request, m *dicomsvc.Match) *dicom.Dataset {
+func (s *Server) answer(c *caller, q *request, m *dicomsvc.Match) *dicom.Dataset {
 	out := new(dicom.Dataset)
 	out.Set(dicom.Element{Tag: dicom.SpecificCharacterSet, VR: dicom.CS, Value: []byte("ISO_IR 192")})
 	fill(out, q.id, m.Attributes)
@@ -21,7 +19,7 @@ func (s *Server) answer(q *request, m *dicomsvc.Match) *dicom.Dataset {
 	}
 	out.SetStrings(dicom.QueryRetrieveLevel, q.id.String(dicom.QueryRetrieveLevel))
 	out.SetStrings(dicom.RetrieveAETitle, s.cfg.AETitle)
-	return inCharset(out, q.id.Charset())
+	return c.inCharset(out, q.id.Charset())
 }
 
 // fill puts into out what asked asks for and known holds.
@@ -63,33 +61,4 @@ func emptyVR(asked *dicom.Element) dicom.VR {
 		return vr
 	}
 	return asked.VR
-}
-
-// inCharset gives out, which is in UTF-8, no character set when it needs none, the one asked for when that
-// can carry the text, and else leaves it in UTF-8 (PS3.4 §C.4.1.1.3.2).
-func inCharset(out *dicom.Dataset, asked string) *dicom.Dataset {
-	if isASCII(out) {
-		out.Remove(dicom.SpecificCharacterSet)
-		return out
-	}
-	if asked == "" {
-		return out
-	}
-	if other := out.Clone(); other.SetCharset(asked) == nil {
-		return other
-	}
-	return out
-}
-
-func isASCII(d *dicom.Dataset) bool {
-	for i := range d.Elements {
-		el := &d.Elements[i]
-		if el.VR.IsText() && slices.ContainsFunc(el.Value, func(b byte) bool { return b >= 0x80 }) {
-			return false
-		}
-		if slices.ContainsFunc(el.Items, func(item *dicom.Dataset) bool { return !isASCII(item) }) {
-			return false
-		}
-	}
-	return true
 }

@@ -13,8 +13,9 @@ import (
 )
 
 // commitment answers a Storage Commitment request (N-ACTION, PS3.4 §J.3.2) once it is as safe as an instance that was
-// acknowledged. The result follows as an N-EVENT-REPORT: here when the association is still there and is used for nothing else,
-// else on one that the ring opens. Statuses: 0112, 0115, 0123, 0124 and 0213 of PS3.7 Annex C.
+// acknowledged. The result follows as an N-EVENT-REPORT: here if the association is still open, and either
+// serves nothing else or the AE has no address; else on one that the ring opens.
+// Statuses: 0112, 0115, 0123, 0124 and 0213 of PS3.7 Annex C.
 func (s *Server) commitment(ctx context.Context, r *dimse.NRequest) dimse.NResponse {
 	refuse := func(status uint16, comment string, tags ...dicom.Tag) dimse.NResponse {
 		return dimse.NResponse{Status: status, ErrorComment: comment, OffendingElements: tags}
@@ -49,7 +50,7 @@ func (s *Server) commitment(ctx context.Context, r *dimse.NRequest) dimse.NRespo
 		return response
 	}
 	return dimse.NResponse{Sent: func() {
-		if onlyCommitment(r.Session.Contexts()) {
+		if onlyCommitment(r.Session.Contexts()) || !s.cfg.Archive.Commitment().CanCall(from.title) {
 			answered(r.Session.ReportCommitment)
 		} else {
 			answered(nil)

@@ -47,10 +47,15 @@ func commitmentClient(t *testing.T, s *service, results chan<- *dimse.Commitment
 //
 // Behaviour 38.
 func TestCommitmentOnOneAssociation(t *testing.T) {
+	wantReportOnTheAssociation(t)
+	wantReportOnTheAssociation(t, dul.ProposedContext{ID: 3, AbstractSyntax: ctStorage, TransferSyntaxes: []string{explicit}})
+}
+
+func wantReportOnTheAssociation(t *testing.T, others ...dul.ProposedContext) {
 	s := start(t)
 	s.put(image("1.2.3", "1.2.3.1", "1.2.3.1.1", 1000), explicit)
 	results := make(chan *dimse.CommitmentResult, 4)
-	c := commitmentClient(t, s, results)
+	c := commitmentClient(t, s, results, others...)
 	refs := []dimse.Reference{{SOPClass: ctStorage, SOPInstance: "1.2.3.1.1"}}
 	if err := c.RequestCommitment(context.Background(), &dimse.CommitmentRequest{TransactionUID: "1.9.1", Instances: refs}); err != nil {
 		t.Fatal(err)

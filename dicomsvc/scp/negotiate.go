@@ -9,7 +9,6 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
-	"osteon/dicomsvc/transform"
 )
 
 const (
@@ -126,22 +125,17 @@ func answerContext(pc dul.ProposedContext) dul.ContextResult {
 	switch {
 	case pc.AbstractSyntax == dimse.VerificationClass || isModel(pc.AbstractSyntax) ||
 		slices.Contains(worklists, pc.AbstractSyntax) || normalized[pc.AbstractSyntax] != nil:
-		if i := slices.IndexFunc(pc.TransferSyntaxes, isNative); i >= 0 {
+		if i := slices.IndexFunc(pc.TransferSyntaxes, dicom.IsNative); i >= 0 {
 			res.Result, res.TransferSyntax = dul.ContextAccepted, pc.TransferSyntaxes[i]
 		}
 	case isStorage(pc.AbstractSyntax):
-		if syntax := preferred(pc.TransferSyntaxes); syntax != "" {
+		if syntax := storedIn(pc.AbstractSyntax, pc.TransferSyntaxes); syntax != "" {
 			res.Result, res.TransferSyntax = dul.ContextAccepted, syntax
 		}
 	default:
 		res.Result = dul.ContextAbstractSyntax
 	}
 	return res
-}
-
-// isNative reports whether data sets are read and written here in the syntax.
-func isNative(syntax string) bool {
-	return syntax == dicom.ImplicitVRLittleEndian || transform.Rewritable(syntax, dicom.ImplicitVRLittleEndian)
 }
 
 // notEncodings are entries of PS3.6 Table A-1 that do not encode a data set for storage: MIME, XML and live
@@ -158,7 +152,7 @@ func preferred(proposed []string) string {
 		_, known := dicom.LookupSyntax(syntax)
 		switch {
 		case !dicom.ValidUID(syntax) || slices.Contains(notEncodings, syntax):
-		case !known && private == "":
+		case syntax == dicom.GEBigEndianPixels, !known && private == "":
 			private = syntax
 		case !known:
 		case syntax == dicom.ImplicitVRLittleEndian && slices.Contains(proposed[i:], dicom.ExplicitVRLittleEndian):
@@ -168,6 +162,19 @@ func preferred(proposed []string) string {
 		}
 	}
 	return private
+}
+
+// storedIn takes the syntax in which the peer sends instances of a class. It avoids a syntax that loses
+// pixels, because the peer might compress for it. A video keeps the syntax of its recording.
+func storedIn(class string, proposed []string) string {
+	whole := preferred(slices.DeleteFunc(slices.Clone(proposed), func(uid string) bool {
+		s := dicom.SyntaxOf(uid)
+		return s.Lossy() && !(s.Video && slices.Contains(videos, class)) || strings.HasPrefix(s.Name, "JPIP")
+	}))
+	if _, isKnown := dicom.LookupSyntax(whole); isKnown {
+		return whole
+	}
+	return preferred(proposed)
 }
 
 // uneven are the classes of which instances have samples of other than 8 and 16 bits allocated, which no compressed

@@ -127,6 +127,33 @@ func TestBehaviour13Roles(t *testing.T) {
 	}
 }
 
+func TestSyntaxToStoreIn(t *testing.T) {
+	const video, ge, private, jpip = "1.2.840.10008.5.1.4.1.1.77.1.1.1", "1.2.840.113619.5.2", "1.2.3.4", "1.2.840.10008.1.2.4.94"
+	for _, tt := range []struct {
+		class    string
+		proposed []string
+		want     string
+	}{
+		{ctStorage, []string{ge, implicit}, implicit},
+		{ctStorage, []string{ge}, ge},
+		{ctStorage, []string{private, ge}, ge},
+		{ctStorage, []string{dicom.JPEGBaseline8Bit, ge}, ge},
+		{ctStorage, []string{dicom.JPEGBaseline8Bit, implicit, explicit}, explicit},
+		{ctStorage, []string{dicom.JPEG2000, dicom.JPEG2000Lossless, explicit}, dicom.JPEG2000Lossless},
+		{ctStorage, []string{jpip, implicit}, implicit},
+		{ctStorage, []string{private, dicom.JPEG2000, dicom.JPEGBaseline8Bit}, dicom.JPEG2000},
+		{ctStorage, []string{dicom.ExplicitVRBigEndian, explicit}, dicom.ExplicitVRBigEndian},
+		{ctStorage, []string{dicom.MPEG4HP41, explicit}, explicit},
+		{video, []string{dicom.MPEG4HP41, explicit}, dicom.MPEG4HP41},
+		{video, []string{dicom.JPEGBaseline8Bit, explicit}, explicit},
+	} {
+		r := &dul.Request{Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: tt.class, TransferSyntaxes: tt.proposed}}}
+		if a, _ := negotiate(r, 0, pixel.Codecs{}); a.Contexts[0].TransferSyntax != tt.want {
+			t.Errorf("%s of %v: got %s, want %s", tt.class, tt.proposed, a.Contexts[0].TransferSyntax, tt.want)
+		}
+	}
+}
+
 // TestSyntaxToSendIn: of what a peer proposes for instances that it wants to have.
 func TestSyntaxToSendIn(t *testing.T) {
 	const video, segmentation = "1.2.840.10008.5.1.4.1.1.77.1.1.1", "1.2.840.10008.5.1.4.1.1.66.4"
@@ -148,9 +175,6 @@ func TestSyntaxToSendIn(t *testing.T) {
 		{video, []string{dicom.JPEGBaseline8Bit, explicit}, explicit},
 	} {
 		r := &dul.Request{Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: tt.class, TransferSyntaxes: tt.proposed}}}
-		if a, _ := negotiate(r, 0, pixel.Codecs{}); a.Contexts[0].TransferSyntax != preferred(tt.proposed) {
-			t.Errorf("%s stored in %v: got %s, want the sender's choice", tt.class, tt.proposed, a.Contexts[0].TransferSyntax)
-		}
 		r.User.Roles = []dul.Role{{SOPClass: tt.class, SCP: true}}
 		if a, _ := negotiate(r, 0, pixel.Codecs{}); a.Contexts[0].TransferSyntax != tt.want {
 			t.Errorf("%s of %v: got %s, want %s", tt.class, tt.proposed, a.Contexts[0].TransferSyntax, tt.want)

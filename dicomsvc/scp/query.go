@@ -39,6 +39,8 @@ func failure(err error) dimse.Result {
 	}
 	var frames *frameError
 	switch {
+	case errors.Is(err, query.ErrTooBroad):
+		return dimse.Result{Status: dimse.StatusCannotUnderstand, ErrorComment: comment(err), Advice: dimse.Advice{Do: "add a Patient ID or a Study Instance UID to the query"}}
 	case errors.Is(err, errOperation):
 		return dimse.Result{Status: dimse.StatusUnrecognized, ErrorComment: comment(err)}
 	case errors.As(err, &frames):
@@ -147,10 +149,7 @@ func (s *Server) parse(c *caller, r *dimse.FindRequest, operation uint16) (*requ
 	if err != nil {
 		return nil, err
 	}
-	if c.charset != "" && id.Get(dicom.SpecificCharacterSet) == nil {
-		id = id.Clone()
-		id.Set(dicom.Element{Tag: dicom.SpecificCharacterSet, VR: dicom.CS, Value: []byte(c.charset)})
-	}
+	id = c.withCharset(id)
 	level, err := levelOf(m, id)
 	if err != nil {
 		return nil, err
@@ -304,7 +303,7 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 		if pending == 0 {
 			pending = q.pending(stats.Described)
 		}
-		answer := s.answer(q, m)
+		answer := s.answer(c, q, m)
 		if remote.IsMarked(q.id) {
 			remote.MarkUnlimited(answer)
 		}

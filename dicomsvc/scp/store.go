@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/internal/voucher"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 )
 
@@ -93,7 +94,15 @@ func why(err error, comment string) string {
 // Notify answers the N- services (PS3.7 §10.1).
 func (s *Server) Notify(ctx context.Context, r *dimse.NRequest) dimse.NResponse {
 	if serve := normalized[r.Context.AbstractSyntax]; serve != nil {
-		return serve(s, ctx, r)
+		c := callerOf(r.Session)
+		r.Dataset = c.withCharset(r.Dataset)
+		response := serve(s, ctx, r)
+		if response.Dataset != nil && c.charset != "" {
+			out := response.Dataset.Clone()
+			out.ToUTF8()
+			response.Dataset = c.inCharset(out, c.charset)
+		}
+		return response
 	}
 	return dimse.NResponse{Status: dimse.StatusClassNotSupported, ErrorComment: "this N- service is not offered"}
 }
@@ -113,7 +122,7 @@ const affectedClass dicom.Tag = 0x0000_0002
 
 // kinds are the errors whose own words a peer is told; what they wrap may speak of this node's inside.
 var kinds = []error{
-	ingest.ErrFetchEnded, ingest.ErrFetchRuns,
+	ingest.ErrFetchEnded, ingest.ErrFetchRuns, query.ErrTooBroad,
 	status.ErrPoison, status.ErrRejected, status.ErrFull, status.ErrDraining, status.ErrAlone, status.ErrResources, status.ErrUnavailable, status.ErrMismatch,
 	status.ErrNonPatient, status.ErrUnsupported, status.ErrDenied, status.ErrNotFound, status.ErrLimit, status.ErrConflict,
 	status.ErrCorrupt, status.ErrDuplicate, status.ErrFinal, status.ErrMalformed,

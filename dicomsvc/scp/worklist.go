@@ -18,6 +18,7 @@ func (s *Server) findWork(ctx context.Context, c *caller, r *dimse.FindRequest, 
 	if err != nil {
 		return failure(err)
 	}
+	id = c.withCharset(id)
 	keys, err := keysOf(id)
 	if err != nil {
 		return failure(err)
@@ -43,7 +44,7 @@ func (s *Server) findWork(ctx context.Context, c *caller, r *dimse.FindRequest, 
 		if issuer := item.String(dicom.IssuerOfPatientID); issuer != "" && id.Get(dicom.PatientID) != nil {
 			out.SetStrings(dicom.IssuerOfPatientID, issuer) // also unasked, because the ID alone names nobody
 		}
-		if err := yield(inCharset(out, id.Charset()), dimse.StatusPending); err != nil {
+		if err := yield(c.inCharset(out, id.Charset()), dimse.StatusPending); err != nil {
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
