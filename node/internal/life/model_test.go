@@ -1,6 +1,7 @@
 package life
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,7 +93,11 @@ func (s *study) filed() *chart {
 }
 
 func (s *study) mistyped() bool { return len(s.moves) == 0 && s.typed.person != s.person }
-func (s *study) sound() bool    { return s.filed().person == s.person }
+
+// named is the ID in an image. One that got a study of its own has the ID of that study.
+func (it *item) named() *chart { return cmp.Or(it.chart, it.study.typed) }
+
+func (s *study) sound() bool { return s.filed().person == s.person }
 
 // torn reports whether a wrong merge calls the study's person its patient, while the study says otherwise.
 // The archive may then follow the curator or ask again. All of its doors must agree on that.

@@ -108,7 +108,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 			if d.whole && !it.asked && len(slices.Compact(marks)) == 1 && marks[0] == it.token && !strings.Contains(part, "DICOMDIR") {
 				people = nil
 			}
-			people = append(people, it.chart.person)
+			people = append(people, it.named().person)
 		}
 		for _, name := range given.FindAllString(part, -1) {
 			if !slices.ContainsFunc(people, func(p *person) bool { return p.isCalled(name) }) && !(r.curator && strings.Contains(d.request, "original")) {
@@ -131,7 +131,9 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 	} else if s.old { // the source lists it until it is copied
 		want = s.shown().given
 	}
-	if d.names && !strings.Contains(text, want) {
+	// Files in question keep their own name, which the loop above has checked.
+	keepsOwn := d.whole && s.split && !slices.ContainsFunc(visible, func(it *item) bool { return !it.asked })
+	if d.names && !keepsOwn && !strings.Contains(text, want) {
 		fail(lost, "%s does not see the name %s: %.200q", at, want, text)
 	}
 }

@@ -48,7 +48,7 @@ func (w *world) observe() (changed bool) {
 		}
 		note(&s.asked, s.torn() && isAsked)
 		for _, it := range s.items {
-			note(&it.asked, it.chart != nil && !it.stray() && slices.ContainsFunc(open, func(q question) bool { return q.SOPInstanceUID == it.series+".1" }))
+			note(&it.asked, (it.chart != nil || s.split) && !it.stray() && slices.ContainsFunc(open, func(q question) bool { return q.SOPInstanceUID == it.series+".1" }))
 		}
 	}
 	return changed

@@ -56,7 +56,7 @@ func (w *world) checkFiling(hospital, text string) {
 		}
 		owner, isSettled := it.study.chart(), !it.stray() && !it.asked && !it.study.doubted()
 		if it.stray() || it.asked {
-			owner = it.chart
+			owner = it.named()
 		}
 		if owner.issuer == "" { // nothing says whose number it has
 			continue
