@@ -491,7 +491,8 @@ func (w *world) carryOut() *study {
 		if strings.Contains(listed, s.uid) {
 			r.doubted = append(r.doubted, s)
 		}
-		if strings.Contains(listed, `["OLD"]`) { // the erasure has taken the line of the ID table
+		// The erasure has taken the line of the ID table. A torn study shows that ID because it is in question.
+		if strings.Contains(listed, `["OLD"]`) && !s.torn() {
 			s.typed.into = nil
 		}
 	}
