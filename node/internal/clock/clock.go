@@ -9,6 +9,7 @@
 package clock
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -209,7 +210,8 @@ func (c *Clock) change(edit func(s *state, uptime time.Duration)) (*state, sampl
 }
 
 // median returns the middle of all clocks. Of two in the middle it takes the earlier, unless they
-// are far apart and the later is nearer to the trusted time.
+// are far apart and the later is nearer to the trusted time. A middle clock that no other one
+// supports gives way to the clock that is nearest to the trusted time.
 func (s *state) median() time.Duration {
 	all := append([]time.Duration{s.own}, s.peers...)
 	slices.Sort(all)
@@ -219,6 +221,10 @@ func (s *state) median() time.Duration {
 	}
 	if later-middle > Slack && (later-known).Abs() < (middle-known).Abs() {
 		middle = later
+	}
+	alike := slices.DeleteFunc(slices.Clone(all), func(other time.Duration) bool { return (other - middle).Abs() > Slack })
+	if len(alike) == 1 && s.hasTrust {
+		middle = slices.MinFunc(all, func(a, b time.Duration) int { return cmp.Compare((a - known).Abs(), (b - known).Abs()) })
 	}
 	if (middle - s.own).Abs() <= skewMax {
 		return s.own

@@ -92,6 +92,14 @@ func TestAMinorityOfClocksChangesNothing(t *testing.T) {
 	}
 }
 
+// A reading can be some seconds old, so two clocks can seem wrong although they took turns.
+func TestClocksThatAllDifferChangeNothing(t *testing.T) {
+	r := newRing(t, 3)
+	r.wrong[1], r.wrong[2] = 2*time.Hour, 20*day
+	r.pass(time.Second)
+	r.want(0, 0, true)
+}
+
 func TestAllClocksJump(t *testing.T) {
 	for _, nodes := range []int{1, 2, 3} {
 		for jump, shown := range map[time.Duration]time.Duration{11 * year: 0, 2 * day: 2 * day, -3 * time.Hour: 0, -10 * year: 0} {
