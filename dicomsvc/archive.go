@@ -19,6 +19,7 @@ import (
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
@@ -158,6 +159,7 @@ type Archive struct {
 	ring    *cluster.View
 
 	identities  *identity.Service
+	missing     *missing.Notes
 	tasks       *notify.Runner
 	commitments *commitment.Service
 	deliverer   *exchange.Deliverer
@@ -226,9 +228,10 @@ func Open(cfg Config) (*Archive, error) {
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Backlog: a.backlog, Tasks: a.tasks,
 		Issuer: cfg.Issuer, Call: cfg.Call, LocalTime: cfg.LocalTime, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
+	a.missing = &missing.Notes{Catalog: cfg.Catalog, Ring: a.ring}
 	a.commitments = commitment.New(commitment.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Meter: &a.meter, Backlog: a.backlog, Source: a.source, Tasks: a.tasks,
-		Call: cfg.Call, Floor: cfg.CommitFloor, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
+		Call: cfg.Call, Floor: cfg.CommitFloor, Missing: a.missing, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.compressor = &compressor.Compressor{Off: cfg.Uncompressed, Reached: cfg.Catalog.Reached, Stats: a.meter.Stats(), Log: cfg.Log}
 	a.warmer = seal.NewWarmer(a.warmerConfig())
@@ -250,7 +253,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.backlog.Replay(store, a.source, a.sealer.ReleaseFound)
 	a.ingestService = ingest.New(ingest.Config{
 		Ring: a.ring, Guard: a.guard, Meter: &a.meter, Catalog: cfg.Catalog, Store: store, Backlog: a.backlog, Source: a.source,
-		Compressor: a.compressor, Finder: a.finder, Vault: cfg.Vault, Catalogued: cfg.Catalogued, Now: cfg.Now, Log: cfg.Log,
+		Compressor: a.compressor, Finder: a.finder, Vault: cfg.Vault, Catalogued: cfg.Catalogued, Missing: a.missing, Now: cfg.Now, Log: cfg.Log,
 		SentAgain: func(ctx context.Context, l *catalog.Located, arrival time.Time) error {
 			return a.curator.SentAgain(ctx, l, arrival)
 		},
@@ -273,7 +276,8 @@ func (a *Archive) Run(ctx context.Context) {
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
 		a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.deliverer.Run, a.scrubber.Run,
-		a.repairer.Run, a.warmer.Run, a.identities.RunCheck,
+		a.repairer.Run, a.warmer.Run, a.identities.RunCheck, a.missing.Run,
+		workflow.Arrivals{Service: a.workflowService, Identities: a.identities, Curate: a.curateService}.Run,
 		func(ctx context.Context) { a.identities.RunErasure(ctx) },
 		func(ctx context.Context) { a.ring.Run(ctx, a.ring.Records().Upkeep()...) },
 	} {

@@ -25,7 +25,7 @@ type aeCmd struct {
 	Add    aeAddCmd    `cmd:"" help:"Register a device: who may connect, from which addresses, for which services, and where the ring can reach it."`
 	Set    aeSetCmd    `cmd:"" help:"Change the given settings of a device, and keep the others. Give a list in full. An empty value restores a default, but --from and --view need the value any."`
 	List   aeListCmd   `cmd:"" help:"List the devices that are registered with the ring or in this node's configuration."`
-	Show   aeShowCmd   `cmd:"" help:"Show all settings of a device."`
+	Show   aeShowCmd   `cmd:"" help:"Show all settings of a device, when it was last heard, and its recent calls and refusals."`
 	Remove aeRemoveCmd `cmd:"" help:"Unregister a device. The studies that it stored are kept."`
 	Bulk   aeBulkCmd   `cmd:"" help:"Mark a device as bulk, so that its reads and stores give way to all others."`
 	Test   aeTestCmd   `cmd:"" help:"Test the connection to a device with C-ECHO, or to a DICOMweb server with a search, and report which step fails."`
@@ -155,18 +155,6 @@ func sourceText(ae admin.ListedAE) string {
 	return "the ring"
 }
 
-type aeShowCmd struct {
-	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
-}
-
-func (c aeShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	ae, err := client.AE(ctx, c.Title)
-	if err != nil {
-		return err
-	}
-	return g.print(ae, func(w io.Writer) { printAE(w, ae) })
-}
-
 type aeRemoveCmd struct {
 	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
@@ -237,13 +225,13 @@ func (aeListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) erro
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		t := newTable(w, "TITLE", "ADDRESS", "CALLS FROM", "MAY", "RECORDED IN")
+		t := newTable(w, "TITLE", "ADDRESS", "CALLS FROM", "MAY", "RECORDED IN", "LAST HEARD")
 		defer t.flush()
 		for _, ae := range list {
 			if ae.Address == "" && ae.DICOMweb != nil {
 				ae.Address = ae.DICOMweb.URL
 			}
-			t.row(ae.Title, ae.Address, fromText(ae.AE), strings.Join(ae.Services, ","), sourceText(ae))
+			t.row(ae.Title, ae.Address, fromText(ae.AE), strings.Join(ae.Services, ","), sourceText(ae), heardText(ae))
 		}
 	})
 }
@@ -308,6 +296,8 @@ type aeMoreFlags struct {
 	ForeignPrefix  string `help:"With --issuer: send another hospital's patient who has no ID here as PREFIX, issuer, a dash and ID. Use it for a device that ignores issuers." placeholder:"PREFIX" kind:"id"`
 	KeepForeignIDs bool   `name:"keep-foreign-ids" help:"With --issuer: send other hospitals' studies as they are stored, without the patient's ID or issuer for this device."`
 
+	CorrectsOwn bool `help:"Serve what the device sends again within three days, if the pixels and the person stay the same. Default: quality control asks."`
+
 	UserRequired bool `help:"Require an authenticated user on each connection (DICOM user identity negotiation)."`
 
 	TLSRequired     bool     `name:"tls-required" help:"Refuse connections from the device that do not use TLS."`
@@ -320,6 +310,7 @@ type aeMoreFlags struct {
 func (f aeMoreFlags) apply(ae *config.AE) error {
 	ae.CommitmentTitle, ae.Notices, ae.Ack, ae.Degraded, ae.CharacterSet = f.CommitmentTitle, f.Notify, f.Ack, f.Degraded, f.CharacterSet
 	ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs = f.UserRequired, f.ForeignPrefix, f.KeepForeignIDs
+	ae.CorrectsOwn = f.CorrectsOwn
 	for _, key := range f.View {
 		ae.Views = addKey(ae.Views, key)
 	}
@@ -394,6 +385,9 @@ func printMore(w tableWriter, ae config.AE) {
 	lines := [][2]string{
 		{"commitment title", ae.CommitmentTitle}, {"is sent", strings.Join(ae.Notices, ", ")}, {"acknowledged when", ae.Ack},
 		{"without other sites", ae.Degraded}, {"character set", ae.CharacterSet}, {"foreign IDs begin with", ae.ForeignPrefix},
+	}
+	if ae.CorrectsOwn {
+		lines = append(lines, [2]string{"its resends", "correct its own recent studies"})
 	}
 	if ae.KeepForeignIDs {
 		lines = append(lines, [2]string{"foreign IDs", "stay as they are stored"})

@@ -125,6 +125,7 @@ var examples = map[string][]example{
 	},
 	"study correct": {
 		{"Correct the accession number.", `osteon study correct 2.25.1234567 --set AccessionNumber=A1017 --reason "typing error"`},
+		{"Attach an unscheduled study to its order.", `osteon study correct 2.25.1234567 --order A1017 --reason "ordered afterwards"`},
 		{"Preview the correction of a description.", `osteon study correct 2.25.1234567 --set StudyDescription="CT HEAD" --reason "wrong protocol" --dry-run`},
 	},
 	"study undo": {
@@ -392,6 +393,9 @@ var examples = map[string][]example{
 	},
 	"worklist fetch": {
 		{"Copy the worklist of the RIS every five minutes.", "osteon worklist fetch RIS --every 5m"},
+	},
+	"worklist finish": {
+		{"Keep entries open until a device reports its exam by MPPS.", "osteon worklist finish mpps"},
 	},
 	"worklist remove": {
 		{"Remove the step SPS1 of a cancelled exam.", "osteon worklist remove 2.25.1234567 SPS1"},

@@ -132,12 +132,12 @@ func TestAFileThatComesBackUnderItsForeignIDIsTheStoredObject(t *testing.T) {
 	if q := c.awaitQuestions(1, "--kind=digest"); q[0].Study != changed.study {
 		t.Errorf("the question is %+v", q[0])
 	}
-	c.awaitQuestions(1, "--kind=patient") // the changed file also has another ID
+	c.awaitQuestions(0, "--kind=patient") // that one question covers the changed file's other ID
 	c.does("patient unlink 6001^^^EAST 6002^^^WEST --reason two")
 	for _, in := range files { // one of them now names another person
 		if _, err := store(t.Context(), c.node, in); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.awaitQuestions(2, "--kind=patient")
+	c.awaitQuestions(2, "--kind=digest")
 }

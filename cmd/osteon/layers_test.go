@@ -101,6 +101,7 @@ var rooms = map[string]int{
 	"dicomsvc/audit/atna":          8,
 	"dicomsvc/audit/inquiry":       8,
 	"dicomsvc/audit/recorder":      8,
+	"dicomsvc/internal/missing":    8,
 	"dicomsvc/internal/queue":      8,
 	"dicomsvc/internal/record":     6,
 	"dicomsvc/internal/voucher":    5,

@@ -17,7 +17,7 @@ type qcCmd struct {
 	Resolve qcResolveCmd `cmd:"" help:"Answer a question. osteon qc show lists the answers that fit it."`
 	Answer  qcAnswerCmd  `cmd:"" help:"Give one answer to all questions that some filters select, after a dry run."`
 	Issuer  qcIssuerCmd  `cmd:"" help:"Give the earlier studies of a sender the issuer that it is registered with now."`
-	Discard qcDiscardCmd `cmd:"" help:"Permanently delete the conflicting version. The served version stays."`
+	Discard qcDiscardCmd `cmd:"" help:"Permanently delete the conflicting versions of a question. The served versions stay."`
 	History qcHistoryCmd `cmd:"" help:"List all answers and corrections, including those that were undone."`
 	Undo    qcUndoCmd    `cmd:"" help:"Undo one answer or correction, or many by batch, sender, user, ID table or time. An answered question opens again."`
 }
@@ -28,7 +28,7 @@ type qcShowCmd struct {
 
 // asked says what a kind of question means.
 var asked = map[string]string{
-	"digest":  "a different object arrived with the UID of a served instance",
+	"digest":  "a device has sent served instances again, with other content",
 	"place":   "an instance with this UID is already served in another series or study",
 	"patient": "the object names a different patient than its study",
 	"erased":  "the object has the UID of an erased instance; it is stored but not served",
@@ -56,6 +56,9 @@ func printQuestion(w io.Writer, q admin.Question) {
 		return
 	}
 	fmt.Fprintf(w, "%s: %s\ninstance  %s\nstudy     %s\nseries    %s\n", q.ID, asked[q.Kind], q.SOPInstanceUID, q.Study, q.Series)
+	if q.Versions > 1 {
+		fmt.Fprintf(w, "versions  %d of this study, which one answer settles\n", q.Versions)
+	}
 	if q.ServedStudy != "" {
 		fmt.Fprintln(w, "served in", q.ServedStudy)
 	}
@@ -64,8 +67,7 @@ func printQuestion(w io.Writer, q admin.Question) {
 	} else {
 		printDifferences(w, q, "SERVED", "THIS ONE")
 	}
-	if q.Kind == "patient" {
-		printConsequences(w, q.Consequences)
+	if printConsequences(w, q.Consequences); q.Kind == "patient" {
 		printAnswer(w, q, "keep", "the study's patient is right")
 		printAnswer(w, q, "serve", "the whole study belongs to this object's patient")
 		printAnswer(w, q, "both", "the series becomes a study of this object's patient")
@@ -142,7 +144,11 @@ func (c qcResolveCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 	if decided.Number == 0 { // a question about patients
 		return g.print(decided, func(w io.Writer) { fmt.Fprintf(w, "%s: answered with %s\n", decided.Question, decided.Kind) })
 	}
-	return g.print(decided, func(w io.Writer) { printCorrection(w, decided) })
+	return g.print(decided, func(w io.Writer) {
+		if printCorrection(w, decided); decided.Touched != nil {
+			printConsequences(w, decided.Touched.Consequences)
+		}
+	})
 }
 
 type qcDiscardCmd struct {

@@ -120,6 +120,12 @@ func (c studyShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 
 func printStudy(w io.Writer, r health.StudyReport) {
 	fmt.Fprintf(w, "study     %s\nstate     %s, %d instances in %d series, %s\n", r.Study, r.State, r.Instances, r.Series, term.Bytes(r.Bytes))
+	if r.Missing > 0 {
+		fmt.Fprintf(w, "warning   the study is incomplete: %d of %d announced instances arrived; have the device send it again\n", r.Instances, r.Instances+r.Missing)
+	}
+	if r.Resent {
+		fmt.Fprintln(w, "warning   a device has sent the study again with changes, which wait for a curator; see osteon qc list")
+	}
 	for _, h := range r.Holds {
 		fmt.Fprintf(w, "held      %s: %s\n", h.ID, term.Escape(h.Reason))
 	}

@@ -38,12 +38,16 @@ func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 type studyCorrectCmd struct {
 	UID    string            `arg:"" help:"Study Instance UID."`
 	Series string            `help:"Correct this series instead of the study." placeholder:"UID"`
-	Set    map[string]string `help:"Attribute and its new value, such as AccessionNumber=A17. Repeat for more." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	Set    map[string]string `help:"Attribute and its new value, such as AccessionNumber=A17. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	Order  string            `help:"Attach the study to the order with this accession number. The order also supplies a missing referrer and description." placeholder:"NUMBER" kind:"id"`
 	correctionFlags
 }
 
 func (c studyCorrectCmd) Run(ctx context.Context, g *Globals) error {
-	req := admin.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set}
+	req := admin.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set, Order: c.Order}
+	if len(c.Set) == 0 && c.Order == "" {
+		return fmt.Errorf("%w: name an attribute with --set KEYWORD=VALUE, or an order with --order", term.ErrUsage)
+	}
 	if c.Series != "" {
 		req.Kind = "series correct"
 	}

@@ -17,6 +17,7 @@ type worklistCmd struct {
 	List   worklistListCmd   `cmd:"" help:"List the scheduled procedure steps."`
 	Add    worklistAddCmd    `cmd:"" help:"Add worklist entries from files in DICOM (such as DCMTK's .wl), DICOM JSON or DICOM XML format. An existing entry for the same step is replaced."`
 	Fetch  worklistFetchCmd  `cmd:"" help:"Copy the worklist of another system, such as a RIS, once or regularly, so that every node can serve it."`
+	Finish worklistFinishCmd `cmd:"" help:"Show or set what takes an entry off the worklist."`
 	Remove worklistRemoveCmd `cmd:"" help:"Remove an entry from the worklist."`
 }
 
@@ -123,5 +124,23 @@ func (c worklistRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Cl
 	}
 	return g.print(map[string]string{"study": c.Study, "step": c.Step, "state": "removed"}, func(w io.Writer) {
 		fmt.Fprintf(w, "step %s removed\n", c.Step)
+	})
+}
+
+type worklistFinishCmd struct {
+	By string `arg:"" optional:"" help:"images (the default): an entry also leaves when its images have arrived. mpps: only a performed step or its order ends it." values:"images,mpps"`
+}
+
+func (c worklistFinishCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	f, err := client.FinishWorklist(ctx, c.By)
+	if err != nil {
+		return err
+	}
+	return g.print(f, func(w io.Writer) {
+		if f.By == "mpps" {
+			fmt.Fprintln(w, "an entry stays on the worklist until MPPS or its order ends it")
+		} else {
+			fmt.Fprintln(w, "an entry leaves the worklist when its images have arrived, also without MPPS")
+		}
 	})
 }

@@ -92,6 +92,8 @@ func outcomeOf(err error) string {
 	switch {
 	case errors.Is(err, status.ErrDenied):
 		return "denied"
+	case errors.Is(err, status.ErrBrokeOff):
+		return "the transfer broke off"
 	case err != nil:
 		return "refused: " + status.Kind(err)
 	}

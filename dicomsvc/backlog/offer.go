@@ -427,7 +427,8 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 		return &item, nil
 	case err != nil:
 		return nil, err
-	case l.EndsRejection(item.ReceivedAt) && !item.ReceivedAt.Equal(l.Instance.ReceivedAt): // else it is no second arrival, and ends nothing
+	case l.EndsRejection(item.ReceivedAt) && !item.ReceivedAt.Equal(l.Instance.ReceivedAt), // else it is no second arrival, and ends nothing
+		!l.Served && l.Rejected == 0 && item.ReceivedAt.After(l.Instance.ReceivedAt): // its sender may take a change back
 		if l.State == catalog.VersionSealed {
 			err = q.releaseSealed(ctx, v)
 		}

@@ -2,7 +2,6 @@ package browse
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"osteon/dicomsvc/backlog"
@@ -31,7 +30,12 @@ func (s source) addDetails(ctx context.Context, study *Study) error {
 		return err
 	}
 	study.Labels, study.Devices = strings.Join(labels, ","), strings.Join(devices, "; ")
-	study.HasReport, err = hasReport(ctx, r, study.UID, series)
+	for _, m := range series {
+		if n, _ := m.Attributes.Int(dicom.NumberOfSeriesRelatedInstances); isNote(m) {
+			study.Notes += n
+		}
+	}
+	study.HasReport, study.IsDraft, err = hasReport(ctx, r, study.UID, series)
 	return err
 }
 
@@ -49,5 +53,5 @@ func seriesOf(ctx context.Context, r *catalog.Reader, uid string) (series []*cat
 
 // isNote reports whether a series was written about images, by a person's workstation or a RIS.
 func isNote(series *catalog.Match) bool {
-	return slices.Contains([]string{"SR", "DOC", "KO", "PR"}, series.Attributes.String(dicom.Modality))
+	return catalog.IsNote(series.Attributes.String(dicom.Modality))
 }

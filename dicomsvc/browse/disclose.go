@@ -66,7 +66,7 @@ func (s *search) complete(ctx context.Context, cautions *query.Cautions, studies
 	return nil
 }
 
-// Mark sets Doubted, Mixed and Unavailable in studies.
+// Mark sets the cautions and Unavailable in studies.
 func Mark(ctx context.Context, cautions *query.Cautions, studies []Study) error {
 	for i := range studies {
 		if err := mark(ctx, cautions, &studies[i]); err != nil {
@@ -81,7 +81,7 @@ func mark(ctx context.Context, cautions *query.Cautions, study *Study) error {
 	if err != nil {
 		return err
 	}
-	study.Doubted, study.Mixed = c.Doubted, c.Mixed
+	study.Doubted, study.Mixed, study.Resent, study.Missing = c.Doubted, c.Mixed, c.Resent, c.Missing
 	study.Unavailable, err = cautions.Unavailable(ctx, study.UID)
 	return err
 }

@@ -107,6 +107,11 @@ func (t *term) inID(id string, loose bool) bool {
 	return t.folded != "" && strings.HasPrefix(id, t.folded)
 }
 
+func (t *term) inAccession(r *row, loose bool) bool {
+	numbers := (*studyindex.Card)(r).Values(fieldAccession)
+	return slices.ContainsFunc(numbers, func(number string) bool { return t.inID(number, loose) })
+}
+
 func (t *term) inAny(r *row, loose bool) bool {
 	if slices.Contains(t.days, r.get(fieldDate)) || slices.Contains(t.days, r.get(fieldBirth)) || t.raw == r.uid() {
 		return true
@@ -121,7 +126,7 @@ func (t *term) inAny(r *row, loose bool) bool {
 		return t.inPatientID(r, loose) || t.inName(r, loose)
 	}
 	return t.inName(r, loose) || t.inID(r.get(fieldID), loose) ||
-		t.inID(r.get(fieldAccession), loose) || t.inWords(r.get(fieldDescription), loose) ||
+		t.inAccession(r, loose) || t.inWords(r.get(fieldDescription), loose) ||
 		strings.Contains(r.get(fieldModalities), t.code)
 }
 
@@ -188,7 +193,7 @@ func (f *filter) matches(r *row) bool {
 	return (isPatient || all(f.text, func(t *term) bool { return t.inAny(r, f.loose) })) &&
 		all(f.name, func(t *term) bool { return t.inName(r, f.loose) }) &&
 		all(f.id, func(t *term) bool { return t.inPatientID(r, f.loose) }) &&
-		all(f.accession, func(t *term) bool { return t.inID(r.get(fieldAccession), f.loose) }) &&
+		all(f.accession, func(t *term) bool { return t.inAccession(r, f.loose) }) &&
 		inAll(f.description, r.get(fieldDescription), f.loose) &&
 		inAll(f.referrer, r.get(studyindex.Referrer), f.loose) && inAll(f.institution, r.get(studyindex.Institution), f.loose)
 }

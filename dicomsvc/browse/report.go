@@ -41,37 +41,40 @@ var (
 	lowDose     = regexp.MustCompile(` low dose`) // a kind of CT
 )
 
-// hasReport reports whether a study has a physician's report that was not withdrawn.
-func hasReport(ctx context.Context, r *catalog.Reader, uid string, series []*catalog.Match) (bool, error) {
+// hasReport reports whether a study has a physician's report that was not withdrawn, and whether
+// all such reports came as preliminary ones over HL7.
+func hasReport(ctx context.Context, r *catalog.Reader, uid string, series []*catalog.Match) (has, isDraft bool, _ error) {
 	study, err := r.Study(ctx, uid)
 	if status.IsNotFound(err) {
-		return false, nil // a migration has not copied it
+		return false, false, nil // a migration has not copied it
 	}
 	if err != nil || !slices.ContainsFunc(study.SOPClasses, canHoldReport) {
-		return false, err
+		return false, false, err
 	}
 	versions, err := reports.List(ctx, r, uid)
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
-	withdrawn := map[string]bool{}
+	judged := map[string]bool{}
 	for _, v := range versions {
-		if !v.Superseded && v.Status != reports.Cancelled {
-			return true, nil
+		if isCurrent := !v.Superseded && v.Status != reports.Cancelled; isCurrent && v.Status != reports.Preliminary {
+			return true, false, nil
+		} else if isCurrent {
+			isDraft = true
 		}
 		for _, object := range slices.Concat(v.PDFs, v.CDAs, []reports.Object{v.Text}) {
-			withdrawn[object.SeriesInstanceUID] = true
+			judged[object.SeriesInstanceUID] = true
 		}
 	}
 	for _, m := range series {
-		if withdrawn[m.SeriesInstanceUID] {
+		if judged[m.SeriesInstanceUID] {
 			continue
 		}
 		if found, err := seriesHasReport(ctx, r, m); found || err != nil {
-			return found, err
+			return found, false, err
 		}
 	}
-	return false, nil
+	return isDraft, isDraft, nil
 }
 
 func canHoldReport(class string) bool {

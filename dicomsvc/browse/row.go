@@ -31,9 +31,11 @@ type Study struct {
 	Received time.Time `json:"received"`
 	// Awaited is set if a migration has not copied the whole study yet. Opening the study copies it.
 	Awaited bool `json:"awaited,omitempty"`
-	// Doubted and Mixed are those of query.Caution.
+	// Doubted, Mixed, Resent and Missing are those of query.Caution.
 	Doubted bool `json:"doubted,omitempty"`
 	Mixed   bool `json:"mixed,omitempty"`
+	Resent  bool `json:"resent,omitempty"`
+	Missing int  `json:"missing,omitempty"`
 	// Unavailable is set if some instances need nodes that this node cannot reach now.
 	Unavailable bool `json:"unavailable,omitempty"`
 	// Referrer is the name of the referring physician.
@@ -44,6 +46,10 @@ type Study struct {
 	Labels string `json:"labels,omitempty"`
 	// HasReport is set for a physician's report. Dose reports and measurements do not count.
 	HasReport bool `json:"has_report,omitempty"`
+	// IsDraft is set if that report is preliminary.
+	IsDraft bool `json:"draft,omitempty"`
+	// Notes counts those of Instances that are reports, key images or presentation states.
+	Notes int `json:"notes,omitempty"`
 }
 
 // describe returns the line of a study.

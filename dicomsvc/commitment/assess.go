@@ -21,6 +21,8 @@ type assessment struct {
 	result *dimse.CommitmentResult // nil while an instance is not decided
 	wait   []string                // studies that have to be sealed for it, or sealed anew
 	why    string                  // what it waits for, in words for an admin, without a UID
+	// lacks is set if an instance has not arrived.
+	lacks bool
 }
 
 // assessor decides over the instances of one request.
@@ -32,6 +34,7 @@ type assessor struct {
 	packs   map[place.PackID]*assessedPack
 	patient bool // what is not there yet may still come
 	late    bool // what is not safe by now is reported as a failure
+	lacks   bool // an instance has not arrived
 }
 
 // assessedPack is what a pack is worth to commitments.
@@ -76,7 +79,7 @@ func (s *Service) assess(ctx context.Context, r *commitmentRecord, known time.Ti
 			result.Failed = append(result.Failed, dimse.FailedReference{Reference: ref, Reason: reason})
 		}
 	}
-	if waiting > 0 {
+	if out.lacks = judge.lacks; waiting > 0 {
 		out.why = fmt.Sprintf("%d of %d instances: %s", waiting, len(r.Instances), out.why)
 		return out, nil
 	}
@@ -92,7 +95,7 @@ func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason ui
 	if status.IsNotFound(err) && !storable(ref.SOPClass) {
 		return dimse.ReasonClassNotSupported, "", "", nil
 	}
-	if status.IsNotFound(err) && s.patient {
+	if s.lacks = s.lacks || status.IsNotFound(err); status.IsNotFound(err) && s.patient {
 		return 0, "", "not in the catalog yet", nil
 	}
 	if status.IsNotFound(err) {

@@ -120,7 +120,15 @@ func (s *Service) lookAt(ctx context.Context, c *commitment, open map[[16]byte]*
 		c.err = err
 		return
 	}
-	c.result = found.result
+	if c.result = found.result; found.lacks {
+		var uids []string
+		for _, ref := range c.Instances {
+			if storable(ref.SOPClass) {
+				uids = append(uids, ref.SOPInstance)
+			}
+		}
+		s.cfg.Missing.Listed(uids)
+	}
 	for _, study := range found.wait {
 		s.commitments.want(study, now.Add(2*commitmentLookMax))
 	}

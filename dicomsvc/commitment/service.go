@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/retrieve"
@@ -31,6 +32,8 @@ type Config struct {
 	Backlog *backlog.Queue
 	Source  *retrieve.Source
 	Tasks   *notify.Runner
+	// Missing gets the requests that name unknown instances. It may be nil.
+	Missing *missing.Notes
 	// Call opens the associations for reports. nil: a report can only use the request's association.
 	Call notify.Dialer
 	// Floor returns the failure that a pack must survive, on the nodes that are up, before its

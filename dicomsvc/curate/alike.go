@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,8 +13,9 @@ import (
 	"osteon/raft/catalog"
 )
 
-// A mover gives all studies with one description to a patient. It makes one move for each, in one log
-// entry. Their IDs share all but the last two bytes, which tells an undo that they belong together.
+// A mover makes the corrections of one Decision: a move for each study with one description, or the
+// parts of the answer to a Resend. Their IDs share all but the last two bytes, which number them. That
+// tells an undo that they belong together.
 type mover struct{ *Service }
 
 const sharedIDBytes = 14
@@ -54,19 +56,32 @@ func (m mover) ownDescription(ctx context.Context, d *Decision) ([]byte, error) 
 // decide proposes a completed Decision. If it moves studies to another patient, those left behind may no
 // longer be in question.
 func (m mover) decide(ctx context.Context, c *access.Call, d *Decision) error {
-	commands := []catalog.Command{catalog.Correct{Correction: d.Correction}}
-	for i, uid := range d.others {
+	all, move := []catalog.Correction{d.Correction}, cmp.Or(d.move, d)
+	for _, uid := range d.others {
 		other := d.Correction
 		other.Study = uid
-		binary.BigEndian.PutUint16(other.ID[sharedIDBytes:], binary.BigEndian.Uint16(d.ID[sharedIDBytes:])+uint16(i+1))
 		m.noteStudy(ctx, c, uid)
-		commands = append(commands, catalog.Correct{Correction: other})
+		all = append(all, other)
+	}
+	if d.move != nil {
+		m.noteCorrection(ctx, c, &d.move.Correction)
+		all = append(all, d.move.Correction)
+	}
+	var commands []catalog.Command
+	for i, one := range append(all, d.with...) {
+		one.ID, one.Why = d.ID, d.Why
+		binary.BigEndian.PutUint16(one.ID[sharedIDBytes:], uint16(i))
+		commands = append(commands, catalog.Correct{Correction: one})
 	}
 	var was catalog.Claim
-	if d.Kind == catalog.MoveStudy && m.cfg.Identities != nil {
-		was, _ = m.catalog.Claim(ctx, d.Study) // the catalog refuses a missing study
+	if move.Kind == catalog.MoveStudy && m.cfg.Identities != nil {
+		was, _ = m.catalog.Claim(ctx, move.Study) // the catalog refuses a missing study
 	}
-	if err := m.Service.decide(ctx, c.Who, commands...); err != nil || was.Patient.ID == "" || was.Patient == d.To {
+	propose := m.Service.decide
+	if d.move != nil || len(d.with) > 0 {
+		propose = m.decideAll
+	}
+	if err := propose(ctx, c.Who, commands...); err != nil || was.Patient.ID == "" || was.Patient == move.To {
 		return err
 	}
 	if err := m.cfg.Identities.Vacated(ctx, was.Patient); err != nil {
@@ -75,24 +90,68 @@ func (m mover) decide(ctx context.Context, c *access.Call, d *Decision) error {
 	return nil
 }
 
+// decideAll proposes corrections that belong together. If the catalog refuses one, as after another
+// curator's answer, it undoes the others. After an error of the ring, the rest stays in question.
+func (m mover) decideAll(ctx context.Context, who catalog.Principal, commands ...catalog.Command) error {
+	var undo []catalog.Command
+	var refusal error
+	for part := range slices.Chunk(commands, decidedAtOnce) {
+		results, index, err := m.catalog.Do(ctx, who, part...)
+		if err == nil {
+			err = m.catalog.WaitApplied(ctx, index)
+		}
+		if err != nil {
+			return err
+		}
+		for i, result := range results {
+			if refusal = cmp.Or(refusal, result.Err()); result.Err() == nil {
+				undo = append(undo, catalog.UndoCorrection{ID: part[i].(catalog.Correct).ID, Why: "a part of the answer was refused"})
+			}
+		}
+		if refusal != nil {
+			slices.Reverse(undo)
+			for part := range slices.Chunk(undo, decidedAtOnce) {
+				refusal = errors.Join(refusal, m.Service.decide(context.WithoutCancel(ctx), who, part...))
+			}
+			break
+		}
+	}
+	return decisionError(refusal)
+}
+
 // madeWith returns a correction, and the others in force that decide made with it.
 func (m mover) madeWith(ctx context.Context, made *catalog.CorrectionRecord) ([]*catalog.CorrectionRecord, error) {
 	list := []*catalog.CorrectionRecord{made}
-	if made.Kind != catalog.MoveStudy || made.Undone() {
-		return list, nil
-	}
-	for _, in := range []catalog.CorrectionRange{{First: made.Number}, {Last: made.Number, NewestFirst: true}} {
-		for r, err := range catalog.CorrectionsIn(ctx, m.catalog.Reader, in) {
-			if err != nil {
-				return nil, err
-			}
-			if r.Kind != made.Kind || r.To != made.To || !slices.Equal(r.ID[:sharedIDBytes], made.ID[:sharedIDBytes]) || !r.At.Equal(made.At) {
-				break
-			}
-			if r.Number != made.Number && !r.Undone() {
-				list = append(list, r)
-			}
+	others, err := catalog.CorrectionsSharing(ctx, m.catalog.Reader, made.ID[:sharedIDBytes])
+	for _, r := range slices.Backward(others) {
+		if r.ID != made.ID && !r.Undone() && r.By == made.By && r.Why == made.Why {
+			list = append(list, r)
 		}
 	}
-	return list, nil
+	return list, err
+}
+
+// checkServed refuses to undo only a part of an answer, because later versions were served since.
+func (m mover) checkServed(who catalog.Principal, together []*catalog.CorrectionRecord) error {
+	for _, r := range together {
+		if r.Kind != catalog.ServeVersion {
+			continue
+		}
+		result, err := m.catalog.Rehearse(who, catalog.UndoCorrection{ID: r.ID})
+		if err = cmp.Or(err, decisionError(result.Err())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsRepeat reports whether a correction only repeats, for one more version, the answer to a Resend.
+func IsRepeat(ctx context.Context, c *catalog.Reader, r *catalog.CorrectionRecord) bool {
+	first := r.ID
+	clear(first[sharedIDBytes:])
+	if r.Kind < catalog.ServeVersion || first == r.ID {
+		return false
+	}
+	_, err := c.Correction(ctx, first)
+	return err == nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"osteon/dicomsvc/access"
@@ -30,6 +31,12 @@ type Decision struct {
 	Alike bool
 
 	others []string // those studies
+
+	// The answer to a Resend makes the corrections in with too, and may move the study.
+	with     []catalog.Correction
+	move     *Decision
+	warnings []string
+	isPlain  bool // the person stays the same, and the instances agree
 }
 
 // Correct applies a correction throughout the ring and returns once the local catalog has it. The
@@ -81,11 +88,16 @@ func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, 
 	if err := s.complete(ctx, d); err != nil {
 		return CorrectionEffect{}, err
 	}
-	if _, err := io.ReadFull(s.cfg.Rand, d.ID[:]); err != nil {
+	clear(d.ID[:])
+	if _, err := io.ReadFull(s.cfg.Rand, d.ID[:sharedIDBytes]); err != nil {
 		return CorrectionEffect{}, err
 	}
 	if err := (mover{s}).addAlike(ctx, who, d); err != nil {
 		return CorrectionEffect{}, err
+	}
+	if d.move != nil {
+		d.move.warnings = d.warnings
+		return s.prepareCorrection(ctx, who, d.move)
 	}
 	effect, err := s.correctionEffect(ctx, d)
 	if err == nil {
@@ -117,6 +129,9 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 	}
 	c.Study = made.Study
 	together, err := mover{s}.madeWith(ctx, made)
+	if len(together) > 1 && err == nil {
+		err = mover{s}.checkServed(c.Who, together)
+	}
 	var undo []catalog.Command
 	for i := 0; i < len(together) && err == nil; i++ {
 		s.noteCorrection(ctx, &c, &together[i].Correction)
@@ -125,8 +140,10 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 	if err != nil {
 		return nil, err
 	}
-	if err := s.decide(ctx, c.Who, append(undo, undoNotes(s.catalog, made)...)...); err != nil {
-		return nil, err
+	for part := range slices.Chunk(append(undo, undoNotes(s.catalog, made)...), decidedAtOnce) {
+		if err := s.decide(ctx, c.Who, part...); err != nil {
+			return nil, err
+		}
 	}
 	s.undone.call(ctx, made)
 	return s.catalog.Correction(ctx, made.ID)

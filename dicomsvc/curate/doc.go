@@ -4,14 +4,14 @@
 //
 //   - Corrections of patients, studies and series: [Service.Correct], [Service.UndoCorrection].
 //   - Many corrections at once: [Service.History], [Service.PreviewUndo], [Service.UndoSelected].
-//   - Answers to the questions of quality control: [Service.Questions], [Service.Settle].
+//   - Answers to the questions of quality control: [Service.Questions], [Service.Settle], [Resend].
 //   - Rejection, restoration, deletion and holds: [Service.Reject], [Service.Restore],
 //     [Service.Delete], [Service.Hold].
 //   - Requests that need two approvers: [Service.Request], [Service.Freeze].
 //
 // A [Worker] does the part that runs by itself. It enforces the retention rules, settles duplicates
-// that differ only in their encoding, completes the attributes of old studies, and sends rejection
-// notes to other archives.
+// that differ only in their encoding, serves the resends of trusted devices, completes the
+// attributes of old studies, and sends rejection notes to other archives.
 //
 // # Invariants and locking
 //

@@ -3,6 +3,7 @@ package curate
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"osteon/dicomsvc/access"
 	"osteon/raft/catalog"
@@ -11,14 +12,17 @@ import (
 // This file previews the consequences of an answer and of an undo.
 
 // AnswerConsequences returns what an answer to a question may touch. It returns nil if no answer can
-// change a study's patient. The principal needs access.Curate.
+// change a study. The principal needs access.Curate.
 func (s *Service) AnswerConsequences(ctx context.Context, p catalog.Principal, item catalog.QCItem) (*Consequences, error) {
-	if err := s.authorizeQuestion(ctx, p, item); err != nil || item.Kind != catalog.QCPatient && !item.Kind.OfStudy() {
+	if err := s.authorizeQuestion(ctx, p, item); err != nil || item.Kind == catalog.QCErased {
 		return nil, err
 	}
 	d := Decision{Correction: catalog.Correction{Kind: catalog.MoveStudy, Study: item.StudyInstanceUID}, Alike: item.Kind == catalog.QCIdentity}
 	if err := (mover{s}).addAlike(ctx, p, &d); err != nil {
 		return nil, err
+	}
+	if item.ServedStudy != "" && item.ServedStudy != d.Study {
+		d.others = []string{item.ServedStudy}
 	}
 	return s.touchedWithin(ctx, p, append([]string{d.Study}, d.others...))
 }
@@ -35,7 +39,9 @@ func (s *Service) UndoConsequences(ctx context.Context, p catalog.Principal, num
 		return nil, err
 	}
 	for _, other := range together[1:] {
-		studies = append(studies, other.Study)
+		if other.Study != "" && !slices.Contains(studies, other.Study) {
+			studies = append(studies, other.Study)
+		}
 	}
 	return s.touchedWithin(ctx, p, studies)
 }

@@ -41,3 +41,17 @@ const (
 	referrersReadMax = 1000
 	referrersTimeout = 5 * time.Second
 )
+
+const (
+	// resentMax bounds the versions of one answer, so that two bytes can number its corrections.
+	// The other versions stay in question.
+	resentMax = 20_000
+	// decidedAtOnce bounds the corrections of one log entry, for which other entries wait.
+	decidedAtOnce = 256
+	// differingValuesMax is how many pairs of values a resend shows for one attribute.
+	differingValuesMax = 4
+	// A trusted device may correct a study for trustedFor, which spans a weekend. Its resend counts
+	// as complete after a resendTick without a further version.
+	trustedFor = 3 * 24 * time.Hour
+	resendTick = 3 * time.Second
+)

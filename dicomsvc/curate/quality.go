@@ -56,18 +56,31 @@ func (s *Service) Questions(ctx context.Context, p catalog.Principal) ([]catalog
 	return keepWithin(list, func(item catalog.QCItem) error { return requireQuestion(ctx, reach, item) })
 }
 
-// Settle answers a question for the whole ring. UndoCorrection asks it again. Errors are those of Correct.
+// Settle answers one question of Questions for the whole ring. UndoCorrection asks it again. Errors
+// are those of Correct.
 func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.QCItem, answer Answer, why string) (*catalog.CorrectionRecord, error) {
-	d, err := DecisionFor(ctx, s, p, item, answer, why)
+	d, err := Resend{s, p, []catalog.QCItem{item}}.answer(ctx, item, answer, why)
 	if err != nil {
 		return nil, err
 	}
 	return s.Correct(ctx, p, d)
 }
 
-// DecisionFor returns the correction with which Settle would answer a question.
+// DecisionFor returns the correction that answers a question, with the whole of its Resend.
 func DecisionFor(ctx context.Context, s *Service, p catalog.Principal, item catalog.QCItem, answer Answer, why string) (d Decision, err error) {
-	if err := s.authorizeQuestion(ctx, p, item); err != nil {
+	r := Resend{service: s, who: p}
+	if item.Kind.IsResend() {
+		if r, err = ResendOf(ctx, s, p, item); err != nil {
+			return d, err
+		}
+	}
+	return r.answer(ctx, item, answer, why)
+}
+
+// answer returns the correction for a question. It uses the versions of r only if that is about one.
+func (r Resend) answer(ctx context.Context, item catalog.QCItem, answer Answer, why string) (d Decision, err error) {
+	s := r.service
+	if err := s.authorizeQuestion(ctx, r.who, item); err != nil {
 		return d, err
 	}
 	d = Decision{New: true, Correction: catalog.Correction{Version: item.Version, QC: item.Kind, Why: why}}
@@ -78,15 +91,12 @@ func DecisionFor(ctx context.Context, s *Service, p catalog.Principal, item cata
 		err = s.settleStudy(ctx, &d, item, answer)
 	case item.Kind == catalog.QCPatient:
 		err = s.settlePatient(ctx, &d, item, answer)
+	case item.Kind.IsResend():
+		d, err = r.decision(ctx, answer, why)
 	case answer == AnswerKeep:
 		d.Kind = catalog.KeepVersion
-	case item.Kind == catalog.QCErased:
-		err = fmt.Errorf("%w: quality control cannot serve an erased instance again; answer keep to leave it hidden", status.ErrConflict)
-	case answer == AnswerServe:
-		d.Kind = catalog.ServeVersion
 	default:
-		d.Kind = catalog.SplitVersion
-		d.ToUID, err = dicom.NewUID(s.cfg.Rand)
+		err = fmt.Errorf("%w: quality control cannot serve an erased instance again; answer keep to leave it hidden", status.ErrConflict)
 	}
 	return d, err
 }

@@ -84,7 +84,7 @@ func (s *Service) consequences(ctx context.Context, d *Decision, e CorrectionEff
 	studies = append(studies, d.others...)
 	grants, err2 := s.cfg.Ring.Records().Grants(ctx, studies)
 	requests, err3 := s.erasuresOf(ctx, studies)
-	c := &Consequences{Studies: studies, Grants: append(grants, requests...)}
+	c := &Consequences{Studies: studies, Grants: append(grants, requests...), Warnings: d.warnings}
 	if doubted > 0 {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%d of the patient's studies are in question, and stay as they came until that is answered.", doubted))
 	}

@@ -3,6 +3,7 @@ package dicomweb
 import (
 	"context"
 	"net/http"
+	"strconv"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
@@ -10,19 +11,22 @@ import (
 	"osteon/dicomsvc/query"
 )
 
+// missingField counts the announced images that a study lacks.
+const missingField = "Osteon-Missing"
+
 const uncheckedWarning = "The archive could not check whose study this is. Try again, or ask another node."
 
 func (o opened) Caution(ctx context.Context, p dicomsvc.Principal, act access.Action, study, series string) (query.Caution, error) {
 	return o.Queries().Cautions(p, act).Of(ctx, study, series)
 }
 
-// warnOfPatient adds Warning fields if quality control asks whose a study or its instances are. Call
+// warnOfPatient adds Warning fields if a study is in question, was sent again or is incomplete. Call
 // it only once the caller is known to get a part of the study. A failed check holds no image back.
 func warnOfPatient(s *Server, h http.Header, r *request, study string) {
-	if viewerOf(r.Context()) != nil { // a link gets nothing that is in question
-		return
-	}
 	caution, err := s.archive.Caution(r.Context(), r.who, actionOf(r.Request, r.target), study, r.series)
+	if viewerOf(r.Context()) != nil { // a link gets nothing whose patient is in question
+		caution.Doubted, caution.Mixed = false, false
+	}
 	if err != nil && r.Context().Err() == nil {
 		s.log.Warn("check of a study's patient failed", "route", r.route(), "err", err)
 		r.warnAs(h, codeUnchecked, uncheckedWarning)
@@ -32,6 +36,13 @@ func warnOfPatient(s *Server, h http.Header, r *request, study string) {
 	}
 	if caution.Mixed {
 		h.Add(warningCodeField, codeMixed)
+	}
+	if caution.Resent {
+		h.Add(warningCodeField, codeResent)
+	}
+	if caution.Missing > 0 {
+		h.Add(warningCodeField, codeMissing)
+		h.Set(missingField, strconv.Itoa(caution.Missing))
 	}
 	for _, text := range caution.Texts() {
 		r.warn(h, text)

@@ -19,7 +19,7 @@ func (s *Server) cors(h http.Header, r *http.Request) {
 		return
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
-	h.Set("Access-Control-Expose-Headers", "Accept-Ranges, Content-Encoding, Content-Length, Content-Location, Content-Range, ETag, Retry-After, Warning, "+warningCodeField+", "+captionField)
+	h.Set("Access-Control-Expose-Headers", "Accept-Ranges, Content-Encoding, Content-Length, Content-Location, Content-Range, ETag, Retry-After, Warning, "+warningCodeField+", "+missingField+", "+captionField)
 }
 
 // options answers an OPTIONS request: a browser's preflight, a request for the capabilities of the service (PS3.18 §8.9), or what may be done

@@ -11,6 +11,8 @@ const (
 	codeIncomplete = "incomplete"
 	codeDoubted    = "patient-in-question"
 	codeMixed      = "mixed-patients"
+	codeResent     = "newer-version-waits"
+	codeMissing    = "images-missing"
 	codeUnchecked  = "patient-unchecked"
 )
 

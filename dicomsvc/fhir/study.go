@@ -2,6 +2,7 @@ package fhir
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 	"math"
 	"slices"
@@ -238,11 +239,36 @@ func (q *request) studiesIdentified(t token) (uids []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if d := m.Attributes; d.String(dicom.AccessionNumber) == t.value && accessionAuthority(d).matches(t) {
+		d := m.Attributes
+		if d.String(dicom.AccessionNumber) != t.value {
+			if d, err = q.otherNumber(m, t.value); err != nil {
+				return nil, err
+			}
+		}
+		if d != nil && accessionAuthority(d).matches(t) {
 			uids = append(uids, m.StudyInstanceUID)
 		}
 	}
 	return uids, nil
+}
+
+// otherNumber returns a data set with the issuer of a study's further accession number, or nil.
+func (q *request) otherNumber(m *catalog.Match, number string) (d *dicom.Dataset, _ error) {
+	err := q.withCatalog(func(r *catalog.Reader) error {
+		refs, err := catalog.OrderRefsOf(q.ctx, r, m.StudyInstanceUID)
+		for _, n := range refs.Others {
+			if n.Number == number {
+				if d = m.Attributes.Clone(); n.Issuer != "" {
+					dicom.SetItems(d, dicom.IssuerOfAccessionNumberSequence, dicom.ItemWith(dicom.LocalNamespaceEntityID, n.Issuer))
+				}
+			}
+		}
+		return err
+	})
+	if errors.Is(err, catalog.ErrNotFound) { // a migration has not copied it
+		return nil, nil
+	}
+	return d, err
 }
 
 func accessionAuthority(d *dicom.Dataset) authority {

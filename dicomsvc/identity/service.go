@@ -35,6 +35,8 @@ import (
 
 // Config is what a Service needs. All fields are required.
 type Config struct {
+	// Orders may be nil. No study is then compared with its order.
+	Orders  Orders
 	Catalog *catalog.Catalog
 	Ring    *cluster.View
 	Guard   *access.Guard

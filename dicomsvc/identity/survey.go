@@ -37,5 +37,9 @@ func (s *Survey) Questioned(ctx context.Context, r *catalog.Reader, study string
 	if v.Kind != v.Claim.Doubt.Kind {
 		s.service.checker.noticed.Store(study, true)
 	}
-	return v.Kind != 0 || v.Claim.Doubt.Kind != 0, err
+	if v.Kind != 0 || v.Claim.Doubt.Kind != 0 || err != nil {
+		return v.Kind != 0 || v.Claim.Doubt.Kind != 0, err
+	}
+	_, isOtherPerson, err := catalog.Resent(ctx, s.service.cfg.Catalog, study)
+	return isOtherPerson, err
 }

@@ -143,24 +143,29 @@ func (s *Service) verdicts(ctx context.Context, r *catalog.Reader, uid string) (
 	return list, err
 }
 
+// Orders returns the worklist entries that a study fulfils: those with its UID, and those that it names.
+type Orders func(ctx context.Context, r *catalog.Reader, study string) (byUID, named []*dicom.Dataset, err error)
+
 // judgeByOrder doubts a study if each worklist entry with its UID is for another person. An entry
-// for its own patient vouches for a study that only says too little.
+// for its own patient vouches for a study that only says too little. If no entry has the UID, those
+// that the study names take their place. A number can be mistyped, so they vouch for nothing.
 func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdict) error {
 	c, doubted := v.Claim, *v
-	if c.Moved() {
+	if c.Moved() || s.cfg.Orders == nil {
 		return nil
 	}
 	if c.Doubt.Kind == catalog.QCOrder { // the doubt outlives the entry
 		doubted = Verdict{Claim: c, Kind: catalog.QCOrder}
 	}
-	for w, err := range r.Records(ctx, catalog.WorkScheduled, c.Doubt.Study+"/", "") {
-		if err != nil {
-			return err
-		}
-		entry, err := dicom.Decode(w.Body, dicom.ExplicitVRLittleEndian, dicom.Limits{})
-		if err != nil {
-			continue // the job that indexes records reports it
-		}
+	entries, others, err := s.cfg.Orders(ctx, r, c.Doubt.Study)
+	if err != nil {
+		return err
+	}
+	mayVouch := len(entries) > 0
+	if !mayVouch {
+		entries = others
+	}
+	for _, entry := range entries {
 		named := catalog.PatientKey{ID: entry.String(dicom.PatientID), Issuer: entry.String(dicom.IssuerOfPatientID)}
 		named.Issuer = cmp.Or(named.Issuer, c.Named.Issuer)
 		ordered := catalog.TraitsIn(entry)
@@ -174,7 +179,7 @@ func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdic
 			isOwn = rule.Knows(now) && rule.Same(ordered, now) && !rule.Conflict(now, c.Own)
 		}
 		if err != nil || !rule.Knows(ordered) || isOwn {
-			if v.isOpen && named.ID != "" && sameID && c.Named == c.Patient {
+			if mayVouch && v.isOpen && named.ID != "" && sameID && c.Named == c.Patient {
 				*v = Verdict{Claim: c, Patient: c.Patient, isVouched: true}
 			}
 			return err

@@ -222,7 +222,7 @@ func (in *intake) explain(err error) error {
 	case errors.Is(in.readErr, errTooLarge):
 		return errTooLarge
 	case in.readErr != nil:
-		return fmt.Errorf("%w: the sender's stream ended early: %w", status.ErrMalformed, in.readErr)
+		return fmt.Errorf("%w: %w: %w", status.ErrMalformed, status.ErrBrokeOff, in.readErr)
 	case errors.Is(err, dicom.ErrLimit):
 		return fmt.Errorf("%w: %w", status.ErrLimit, err)
 	default:

@@ -73,6 +73,8 @@ type PutRequest struct {
 	Vouched bool
 	// MoveID is the Move Originator Message ID of a C-STORE that names this ring as the originator.
 	MoveID uint16
+	// LastStudy is that of the sender's previous object. It stands in if Body breaks off in its header.
+	LastStudy string
 
 	fetched    bool // a FetchClaim made this request
 	refiled    bool // a Refiler made this request
@@ -129,6 +131,9 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 		s.stats.Stores.Observe(s.cfg.Now().Sub(began))
 	}
 	c.Study = cmp.Or(result.filedIn, result.StudyInstanceUID)
+	if errors.Is(err, status.ErrBrokeOff) && !req.annotation {
+		s.cfg.Missing.BrokeOff(cmp.Or(c.Study, req.LastStudy), result.SOPInstanceUID)
+	}
 	c.End(ctx, err)
 	return result, err
 }

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/compressor"
+	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
@@ -18,7 +19,7 @@ import (
 	"osteon/raft/vault"
 )
 
-// Config is what a Service is made with. All fields but Catalogued and Vault are required.
+// Config is what a Service is made with. All fields but Catalogued, Missing and Vault are required.
 type Config struct {
 	Ring    *cluster.View
 	Guard   *access.Guard
@@ -31,6 +32,8 @@ type Config struct {
 	Compressor *compressor.Compressor
 	// Finder keeps a sender whose role is limited to the studies within its limits.
 	Finder *query.Finder
+	// Missing gets the objects whose transfer broke off.
+	Missing *missing.Notes
 	// Vault checks the vouchers of a rescue.
 	Vault *vault.Vault
 	// Catalogued makes Put wait until the local catalog has applied the instance. A sender's AE

@@ -2,10 +2,12 @@ package query
 
 import (
 	"context"
+	"fmt"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/retrieve"
 	"osteon/raft/catalog"
 )
@@ -16,6 +18,10 @@ type Caution struct {
 	Doubted bool
 	// Mixed is set if the caller gets an instance that names another patient than the study.
 	Mixed bool
+	// Resent is set if other versions of its instances wait for a curator.
+	Resent bool
+	// Missing is how many announced instances have not arrived, at least.
+	Missing int
 }
 
 // Texts returns the warnings for the caller. They name nobody.
@@ -26,21 +32,28 @@ func (c Caution) Texts() (texts []string) {
 	if c.Mixed {
 		texts = append(texts, "Some instances name another patient than their study. Ask a curator.")
 	}
+	if c.Resent {
+		texts = append(texts, "A device has sent this study again with changes. You get the earlier version until a curator decides.")
+	}
+	if c.Missing > 0 {
+		texts = append(texts, fmt.Sprintf("The study is incomplete: %d of its announced images did not arrive.", c.Missing))
+	}
 	return texts
 }
 
 // Cautions finds the cautions for one request. Ask it only about studies that the caller has found.
 // It is not safe for concurrent use.
 type Cautions struct {
-	finder *Finder
-	view   *scope
-	survey *identity.Survey // nil if the service has no Identities
-	outage *retrieve.Outage // nil while all nodes are up
+	finder  *Finder
+	catalog *catalog.Catalog
+	view    *scope
+	survey  *identity.Survey // nil if the service has no Identities
+	outage  *retrieve.Outage // nil while all nodes are up
 }
 
 // Cautions returns the Cautions for a request of p.
 func (s *Service) Cautions(p catalog.Principal, act access.Action) *Cautions {
-	c := &Cautions{finder: s.finder, view: s.finder.scopeOf(p, act), outage: s.finder.source.Outage()}
+	c := &Cautions{finder: s.finder, catalog: s.cfg.Catalog, view: s.finder.scopeOf(p, act), outage: s.finder.source.Outage()}
 	if s.cfg.Identities != nil {
 		c.survey = s.cfg.Identities.Survey()
 	}
@@ -63,6 +76,12 @@ func (c *Cautions) Doubted(ctx context.Context, study string) (bool, error) {
 // Of returns the caution for a study, or for one of its series if series is not empty.
 func (c *Cautions) Of(ctx context.Context, study, series string) (found Caution, err error) {
 	if found.Doubted, err = c.Doubted(ctx, study); err != nil {
+		return found, err
+	}
+	if found.Resent, _, err = catalog.Resent(ctx, c.catalog, study); err != nil {
+		return found, err
+	}
+	if found.Missing, err = missing.Count(ctx, c.catalog.Reader, study); err != nil {
 		return found, err
 	}
 	r, done, err := c.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))

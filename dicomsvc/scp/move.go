@@ -28,7 +28,10 @@ func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progre
 		s.cfg.Archive.Guard().Audit(ctx, access.Record{
 			Who: callerOf(r.Session).principal, Action: access.Retrieve, Outcome: "refused: unknown destination",
 		}, status.ErrNotFound)
-		return dimse.Result{Status: dimse.StatusUnknownDestination, ErrorComment: "the move destination is not registered here"}
+		return dimse.Result{Status: dimse.StatusUnknownDestination, ErrorComment: "the move destination is not registered here", Advice: dimse.Advice{
+			Why: "the move destination " + r.Destination + " is not registered with an address" + s.similarTitle(r.Destination),
+			Do:  "register the destination with osteon ae add and --address, or give it an address with osteon ae set",
+		}}
 	}
 	t, err := s.begin(ctx, &r.FindRequest, dimse.CMoveRQ, p)
 	if err != nil {

@@ -92,8 +92,23 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 	case !s.cfg.Settled():
 		return reject(dul.RejectCongestion(), "this node does not have the ring's registry of AEs yet", "try again, or use another node of the ring")
 	}
+	if similar := s.similarTitle(r.CallingAE); similar != "" {
+		return reject(dul.RejectCallingAE(), "the calling title is not registered"+similar, "correct the title on the device; upper and lower case differ")
+	}
 	return reject(dul.RejectCallingAE(), "the calling title is not registered",
 		"register the AE with osteon ae add, or set promiscuous if the node listens only on loopback")
+}
+
+// similarTitle returns a remark if a registered title differs from this one only in case.
+func (s *Server) similarTitle(title string) string {
+	if all := s.cfg.Archive.Guard().Directory().All; all != nil {
+		for _, ae := range all() {
+			if ae.Title != title && strings.EqualFold(ae.Title, title) {
+				return ", but " + ae.Title + " is"
+			}
+		}
+	}
+	return ""
 }
 
 // permitted tells which actions a caller may take; each is asked for once.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc"
@@ -202,10 +203,11 @@ func (s *Server) notePresentation(r *dul.Request, code, words string, why dimse.
 type caller struct {
 	principal dicomsvc.Principal
 	title     string
-	issuer    string               // of patient IDs that name none
-	charset   string               // of identifiers that name none
-	agreed    map[string]agreement // by SOP class
-	vouches   bool                 // a voucher precedes each data set
+	issuer    string                 // of patient IDs that name none
+	charset   string                 // of identifiers that name none
+	agreed    map[string]agreement   // by SOP class
+	vouches   bool                   // a voucher precedes each data set
+	lastStudy atomic.Pointer[string] // of the last stored object
 }
 
 func callerOf(session *dimse.Session) *caller {

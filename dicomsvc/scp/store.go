@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -18,7 +19,12 @@ import (
 )
 
 // Echo answers C-ECHO (PS3.7 §9.1.5).
-func (s *Server) Echo(context.Context, *dimse.EchoRequest) uint16 { return dimse.StatusSuccess }
+func (s *Server) Echo(ctx context.Context, r *dimse.EchoRequest) uint16 {
+	if r != nil && r.Session != nil {
+		s.cfg.Archive.Guard().Audit(ctx, access.Record{Who: callerOf(r.Session).principal, Action: access.Observe, Operation: "C-ECHO"}, nil)
+	}
+	return dimse.StatusSuccess
+}
 
 // Store answers C-STORE (PS3.4 §B.2): success follows the archive's durable acknowledgement. Statuses: those
 // of dicomsvc.DIMSEStatus, B000 for a version that is kept but not served, and 0122 for a SOP class that is
@@ -36,12 +42,13 @@ func (s *Server) Store(ctx context.Context, r *dimse.StoreRequest) dimse.StoreRe
 	result, err := s.cfg.Archive.Put(ctx, ingest.PutRequest{
 		Principal: from.principal, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance,
 		TransferSyntaxUID: r.Syntax, Body: r.Data, CallingAE: from.title, Issuer: cmp.Or(from.issuer, s.cfg.Issuer), Vouched: from.vouches,
-		MoveID: moveID,
+		MoveID: moveID, LastStudy: *cmp.Or(from.lastStudy.Load(), new("")),
 	})
 	if err != nil {
 		s.cfg.Log.Warn("object refused", "session", r.Session.ID, "err", err)
 		return refused(r, result, err)
 	}
+	from.lastStudy.Store(new(result.StudyInstanceUID))
 	response := dimse.StoreResponse{Status: dimse.StatusSuccess}
 	if result.Outcome.Warns() || result.Comment == voucher.KeptApart {
 		response.Status, response.ErrorComment = dimse.StatusCoerced, printable(result.Comment)
@@ -122,7 +129,7 @@ const affectedClass dicom.Tag = 0x0000_0002
 
 // kinds are the errors whose own words a peer is told; what they wrap may speak of this node's inside.
 var kinds = []error{
-	ingest.ErrFetchEnded, ingest.ErrFetchRuns, query.ErrTooBroad,
+	status.ErrBrokeOff, ingest.ErrFetchEnded, ingest.ErrFetchRuns, query.ErrTooBroad,
 	status.ErrPoison, status.ErrRejected, status.ErrFull, status.ErrDraining, status.ErrAlone, status.ErrResources, status.ErrUnavailable, status.ErrMismatch,
 	status.ErrNonPatient, status.ErrUnsupported, status.ErrDenied, status.ErrNotFound, status.ErrLimit, status.ErrConflict,
 	status.ErrCorrupt, status.ErrDuplicate, status.ErrFinal, status.ErrMalformed,

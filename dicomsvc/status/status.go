@@ -134,6 +134,9 @@ func Kind(err error) string {
 	return "failed"
 }
 
+// ErrBrokeOff is wrapped together with ErrMalformed if a transfer ends within an object.
+var ErrBrokeOff = errors.New("the sender's stream ended early")
+
 // Kinds returns every kind of error that has a status code, in order of precedence.
 func Kinds() []error {
 	kinds := make([]error, len(statusTable))

@@ -5,6 +5,8 @@
 // The door is [Service]. Each method that reads or changes work checks its principal,
 // and keeps to that caller's issuer and view (scope.go). Reads show the present patient (patient.go).
 //
+// [Orders] says which orders a study fulfils, and [Arrivals] finishes those whose images have come.
+//
 // # Consistency
 //
 // A worklist item, a workitem or a subscription is one record of the catalog, changed by

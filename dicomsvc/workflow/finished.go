@@ -37,8 +37,8 @@ func entryKey(step catalog.StepID) string { return WorklistItem{step.StudyInstan
 // entryClass returns the state of an entry, its modality, a bar and its candidate modalities.
 func entryClass(s rec.Source, entry *dicom.Dataset) (string, error) {
 	const steps = dicom.ScheduledProcedureStepSequence
-	item, class := itemOf(entry), classOpen
-	state, _, err := s.Catalog.StepStatus(s.Context, catalog.StepID{StudyInstanceUID: item.StudyInstanceUID, ID: item.ScheduledProcedureStepID})
+	class := classOpen
+	state, err := stateOf(s.Context, s.Catalog, entry)
 	text := func(path ...dicom.Tag) string { return strings.Join(valuesAt(entry, path...), `\`) }
 	if state.Final() || state == catalog.PerformedUnchanged && isFinished(text(steps, dicom.ScheduledProcedureStepStatus)) {
 		class = classFinished

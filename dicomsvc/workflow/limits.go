@@ -20,6 +20,16 @@ const (
 	// stay once they are completed or canceled, unless somebody has a deletion lock.
 	worklistKept = 90 * 24 * time.Hour
 	workitemKept = 30 * 24 * time.Hour
+	// orderedLateMax is how long after a study's arrival an order may lie that has only its number.
+	orderedLateMax = 30 * 24 * time.Hour
+	// numberedMax bounds the entries that count for one accession number.
+	numberedMax = 64
+	// Arrivals looks every arrivalsEvery. A node that takes over repeats the last arrivalsAgain changes.
+	arrivalsEvery = 2 * time.Second
+	arrivalsAgain = 4096
+	// To explain an empty worklist, a query is repeated without each of up to explainedKeysMax keys.
+	// Each repeat reads up to explainedReadMax entries, and counts up to explainedCountMax matches.
+	explainedKeysMax, explainedReadMax, explainedCountMax = 8, 500, 10
 	// patientsCachedMax bounds the patients that one call remembers.
 	patientsCachedMax = 4096
 	// valuesIndexedMax bounds the indexed values of one attribute of a record.

@@ -65,7 +65,7 @@ func (svc *Service) CreatePerformed(ctx context.Context, p catalog.Principal, so
 		}
 		c.ID = messageID(&c, [32]byte{}) // of the message as it came, so that a repeat is known
 		stamp(set, svc.cfg.Guard.Directory().Sender(p).Issuer)
-		if err := svc.newResolver().matchOrders(ctx, set, c.Steps); err != nil {
+		if c.Steps, err = svc.newResolver().matchOrders(ctx, set, c.Steps); err != nil {
 			return err
 		}
 		if c.Body, err = encodeSet(set); err != nil {

@@ -25,6 +25,8 @@ type scope struct {
 	issuer string
 	// byID is set if the present Patient ID must be one of issuer.
 	byID bool
+	// readMax, unless zero, bounds the entries that the call reads.
+	read, readMax int
 }
 
 func (svc *Service) scopeOf(p catalog.Principal, act access.Action) *scope {
@@ -188,13 +190,27 @@ func (s *scope) replace(ctx context.Context, body []byte, set *dicom.Dataset) er
 	return s.keepNamed(ctx, stored, set)
 }
 
-// matchOrders compares a new performed step with the entries that it names. It clears the IDs of
-// other hospitals' steps, so that those stay open. A step without an issuer gets that of its order.
-func (r resolver) matchOrders(ctx context.Context, set *dicom.Dataset, steps []catalog.StepID) error {
+// matchOrders compares a new performed step with the entries that it names, and returns their steps.
+// It clears the IDs of other hospitals' steps, so that those stay open. A step without an issuer gets
+// that of its order.
+func (r resolver) matchOrders(ctx context.Context, set *dicom.Dataset, steps []catalog.StepID) ([]catalog.StepID, error) {
+	for _, item := range dicom.ItemsOf(set, dicom.ScheduledStepAttributesSequence) {
+		entry, err := r.svc.scheduledItem(ctx, WorklistItem{item.String(dicom.StudyInstanceUID), item.String(dicom.ScheduledProcedureStepID)})
+		var meant []catalog.StepID
+		if entry == nil && err == nil {
+			meant, err = r.performedFor(ctx, set, item)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(meant) > 0 && !slices.Contains(steps, meant[0]) {
+			steps = append(steps, meant[0])
+		}
+	}
 	for i, step := range steps {
 		entry, err := r.svc.scheduledItem(ctx, WorklistItem{step.StudyInstanceUID, step.ID})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if entry == nil {
 			continue
@@ -203,7 +219,7 @@ func (r resolver) matchOrders(ctx context.Context, set *dicom.Dataset, steps []c
 		examined, err2 := r.of(ctx, set.String)
 		switch err := errors.Join(err1, err2); {
 		case err != nil:
-			return err
+			return nil, err
 		case set.String(dicom.IssuerOfPatientID) != "" && ordered.foreignTo(examined):
 			steps[i].ID = ""
 			r.svc.cfg.Log.Warn("performed step names an order of another issuer, which stays open; check the AE's issuer")
@@ -213,5 +229,5 @@ func (r resolver) matchOrders(ctx context.Context, set *dicom.Dataset, steps []c
 			stamp(set, ordered.named.Issuer)
 		}
 	}
-	return nil
+	return steps, nil
 }

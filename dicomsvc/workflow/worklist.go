@@ -62,6 +62,8 @@ func (svc *Service) Worklist(ctx context.Context, p catalog.Principal, keys []ca
 		}
 		if err != nil {
 			yield(nil, err)
+		} else if c.Instances == 0 && p.Kind == catalog.PrincipalAE {
+			c.Outcome = emptyAnswer{svc, c.Who, how}.explain(ctx, keys)
 		}
 	}
 }
@@ -104,7 +106,7 @@ func (svc *Service) worklistEntry(ctx context.Context, waiting map[catalog.StepI
 		return nil, err
 	}
 	step := item.Get(dicom.ScheduledProcedureStepSequence).Items[0]
-	state, err := svc.stepState(ctx, waiting, catalog.StepID{StudyInstanceUID: item.String(dicom.StudyInstanceUID), ID: step.String(dicom.ScheduledProcedureStepID)})
+	state, err := svc.stepState(ctx, waiting, item)
 	if word := stepStatus(state); word != "" {
 		step.SetStrings(dicom.ScheduledProcedureStepStatus, word)
 	} else if step.String(dicom.ScheduledProcedureStepStatus) == "" {
@@ -147,6 +149,9 @@ func (svc *Service) worklist(ctx context.Context, s *scope, keys []catalog.Key, 
 	for record, err := range svc.scheduled(ctx, stored) {
 		if err != nil {
 			return err
+		}
+		if s.read++; s.readMax > 0 && s.read > s.readMax {
+			return errTooMany
 		}
 		ok, modality, err := filter.match(record.Body)
 		if ok && err == nil {
@@ -443,12 +448,13 @@ func (w *waitingSteps) get(ctx context.Context, svc *Service) (map[catalog.StepI
 	return states, nil
 }
 
-// stepState returns what has become of a scheduled step.
-func (svc *Service) stepState(ctx context.Context, waiting map[catalog.StepID]catalog.PerformedState, step catalog.StepID) (catalog.PerformedState, error) {
-	if state, known := waiting[step]; known {
+// stepState returns what has become of an entry.
+func (svc *Service) stepState(ctx context.Context, waiting map[catalog.StepID]catalog.PerformedState, entry *dicom.Dataset) (catalog.PerformedState, error) {
+	item := itemOf(entry)
+	if state, known := waiting[catalog.StepID{StudyInstanceUID: item.StudyInstanceUID, ID: item.ScheduledProcedureStepID}]; known {
 		return state, nil
 	}
-	state, _, err := svc.cfg.Catalog.StepStatus(ctx, step)
+	state, err := stateOf(ctx, svc.cfg.Catalog.Reader, entry)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return state, fmt.Errorf("%w: %w", status.ErrResources, err)
 	}

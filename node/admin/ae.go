@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/peer/webclient"
@@ -38,14 +40,28 @@ type aeAPI struct {
 	registry *auth.Registry
 	dialer   *auth.Dialer
 	refusals *refusal.Log
+	trail    *audit.Store
+	recorder *recorder.Recorder
 	title    string
 	now      func() time.Time
 	log      *slog.Logger
 }
 
-func (h *aeAPI) list(c call) ([]ListedAE, error) { return h.aes(c), nil }
+func (h *aeAPI) list(c call) ([]ListedAE, error) {
+	list := h.aes(c)
+	for i := range list {
+		list[i].LastHeard = h.lastHeard(c.ctx, list[i].Title)
+	}
+	return list, nil
+}
 
-func (h *aeAPI) show(c call) (ListedAE, error) { return h.showAE(c, c.path("title")) }
+func (h *aeAPI) show(c call) (ListedAE, error) {
+	ae, err := h.showAE(c, c.path("title"))
+	if err == nil {
+		ae.LastHeard = h.lastHeard(c.ctx, ae.Title)
+	}
+	return ae, err
+}
 
 // ListedAE is an AE and where it is recorded.
 type ListedAE struct {
@@ -55,6 +71,8 @@ type ListedAE struct {
 	Source string `json:"source"`
 	// Shadowed: the ring has a record of this title, which counts instead.
 	Shadowed bool `json:"shadowed,omitempty"`
+	// LastHeard is the time of its last call to any node, by the audit log.
+	LastHeard time.Time `json:"last_heard,omitzero"`
 }
 
 // The sources of AEs.

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/refusal"
 	"osteon/erasure/place"
@@ -35,6 +37,26 @@ type AELogNode struct {
 	Node  string    `json:"node"`
 	Kept  time.Time `json:"kept_since,omitzero"`
 	Error string    `json:"error,omitempty"`
+}
+
+// heardAmong is how many audit records tell the last call. An older burst may have ended later.
+const heardAmong = 16
+
+// lastHeard is zero if the audit log cannot be read, which the doctor reports.
+func (h *aeAPI) lastHeard(ctx context.Context, title string) (at time.Time) {
+	h.recorder.Flush()
+	page, _ := h.trail.List(ctx, audit.Filter{User: title}, "", heardAmong)
+	for _, r := range page.Records {
+		if IsCallOf(title, r) && r.Last.After(at) {
+			at = r.Last
+		}
+	}
+	return at
+}
+
+// IsCallOf reports whether an audit record is about a call that an AE made.
+func IsCallOf(title string, r audit.Record) bool {
+	return r.User == title && r.Door == access.DoorDIMSE
 }
 
 func (h *aeAPI) ownRefusals(q member.RefusalQuery) AELog {

@@ -9,12 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
 	"osteon/node/config"
 	"osteon/node/internal/desk"
 	"osteon/node/member"
@@ -36,6 +38,8 @@ type CorrectionRequest struct {
 	New     bool   `json:"new,omitempty"`
 	// Alike makes a study move take along the other studies under its ID that have the same description.
 	Alike bool `json:"alike,omitempty"`
+	// Order makes "study correct" attach the study to the order with this accession number.
+	Order string `json:"order,omitempty"`
 	// Values are attributes by keyword.
 	Values map[string]string `json:"values,omitempty"`
 	Why    string            `json:"why"`
@@ -86,11 +90,14 @@ type Question struct {
 	Series         string    `json:"series"`
 	ServedStudy    string    `json:"servedStudy,omitempty"`
 	At             time.Time `json:"at"`
+	// Versions counts the versions of the kinds digest and place, which have one question for a study.
+	// It is in a search, and in the answer about one question.
+	Versions int `json:"versions,omitempty"`
 	// Why gives the evidence on a study's patient in words. Like Differences, a list omits it.
 	Why string `json:"why,omitempty"`
 	// Differences are in the answer about one question.
 	Differences []curate.Difference `json:"differences,omitempty"`
-	// Consequences come with Differences if an answer can change the patient of a study.
+	// Consequences come with Differences if an answer can change a study.
 	Consequences *curate.Consequences `json:"consequences,omitempty"`
 	// Descriptions groups the studies under the Patient ID by what they say. It is in a search, and in the
 	// answer about one question. For a question about an instance it describes only that study.
@@ -117,6 +124,7 @@ type correctionAPI struct {
 	curate *curate.Service
 	trail  *trailAPI
 	desk   *desk.Desk
+	orders workflow.Orders
 }
 
 func kindOf(word string) (catalog.CorrectionKind, error) {
@@ -129,13 +137,17 @@ func kindOf(word string) (catalog.CorrectionKind, error) {
 }
 
 func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, error) {
-	d, err := req.decision(c, h.query)
+	d, err := h.decision(c, req)
 	if err != nil {
 		return Correction{}, err
 	}
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
+	return h.apply(c, d)
+}
+
+func (h *correctionAPI) apply(c call, d curate.Decision) (Correction, error) {
 	record, effect, err := h.curate.ApplyCorrection(c.ctx, c.by, d)
 	if err != nil {
 		return Correction{}, err
@@ -146,7 +158,8 @@ func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, erro
 	return made, nil
 }
 
-func (req CorrectionRequest) decision(caller call, queries *query.Service) (curate.Decision, error) {
+func (h *correctionAPI) decision(caller call, req CorrectionRequest) (curate.Decision, error) {
+	queries := h.query
 	kind, err := kindOf(req.Kind)
 	if err != nil {
 		return curate.Decision{}, err
@@ -162,6 +175,14 @@ func (req CorrectionRequest) decision(caller call, queries *query.Service) (cura
 		c.To, err = onePatient(caller, queries, req.To)
 	} else if err == nil && req.To != "" {
 		c.To, err = exactPatient(caller, queries, req.To)
+	}
+	if err == nil && req.Order != "" {
+		if kind != catalog.CorrectStudy || len(req.Values) > 0 {
+			return curate.Decision{}, fmt.Errorf("%w: attach a whole study to an order, and set other attributes in a second step", config.ErrUsage)
+		}
+		if err = requireStudy(caller, queries.Reach(caller.by, access.Curate), c.Study); err == nil {
+			req.Values, err = h.orders.Attachment(caller.ctx, caller.by, c.Study, parse.Trim(req.Order))
+		}
 	}
 	return curate.Decision{Correction: c, Values: req.Values, New: req.New, Alike: req.Alike, Instance: cmp.Or(typedUID(req.Instance), req.Instance)}, err
 }
@@ -295,6 +316,7 @@ func questionOf(item catalog.QCItem) Question {
 
 func (h *correctionAPI) questions(c call) ([]Question, error) {
 	list, err := h.curate.Questions(c.ctx, c.by)
+	list = curate.FoldResends(list)
 	questions := make([]Question, len(list))
 	for i, item := range list {
 		questions[i] = questionOf(item)
@@ -323,7 +345,14 @@ func (h *correctionAPI) showQuestion(c call) (Question, error) {
 		return Question{}, err
 	}
 	h.trail.addRecipients(c.ctx, q.Consequences)
-	q.Differences, err = h.curate.Differences(c.ctx, c.by, item)
+	if !item.Kind.IsResend() {
+		q.Differences, err = h.curate.Differences(c.ctx, c.by, item)
+		return q, err
+	}
+	resend, err := curate.ResendOf(c.ctx, h.curate, c.by, item)
+	if q.Versions = resend.Versions(); err == nil {
+		q.Differences, err = resend.Differences(c.ctx)
+	}
 	return q, err
 }
 
@@ -338,11 +367,15 @@ func (h *correctionAPI) settle(c call, req Answer) (Correction, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
-	record, err := h.curate.Settle(c.ctx, c.by, item, req.Answer, req.Why)
+	d, err := curate.DecisionFor(c.ctx, h.curate, c.by, item, req.Answer, req.Why)
 	if err != nil {
 		return Correction{}, err
 	}
-	return h.correction(record), nil
+	made, err := h.apply(c, d)
+	if !item.Kind.IsResend() || req.Answer != curate.AnswerServe {
+		made.Touched = nil
+	}
+	return made, err
 }
 
 func (h *correctionAPI) discard(c call) (Question, error) {
@@ -353,7 +386,14 @@ func (h *correctionAPI) discard(c call) (Question, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Question{}, err
 	}
-	return questionOf(item), h.curate.Discard(c.ctx, c.by, item)
+	if !item.Kind.IsResend() {
+		return questionOf(item), h.curate.Discard(c.ctx, c.by, item)
+	}
+	resend, err := curate.ResendOf(c.ctx, h.curate, c.by, item)
+	if err != nil {
+		return Question{}, err
+	}
+	return questionOf(item), resend.Discard(c.ctx)
 }
 
 // CorrectionPreview is the result of a dry run of a correction.
@@ -363,7 +403,7 @@ type CorrectionPreview struct {
 }
 
 func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPreview, error) {
-	d, err := req.decision(c, h.query)
+	d, err := h.decision(c, req)
 	if err != nil {
 		return CorrectionPreview{}, err
 	}
@@ -373,6 +413,9 @@ func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPrevie
 	effect, err := h.curate.PreviewCorrection(c.ctx, c.by, d)
 	if err == nil {
 		h.trail.addRecipients(c.ctx, effect.Consequences)
+	}
+	if req.Order != "" {
+		req.Values = d.Values
 	}
 	return CorrectionPreview{CorrectionRequest: req, Touched: effect}, err
 }

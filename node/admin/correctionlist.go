@@ -55,7 +55,7 @@ func (h *correctionAPI) page(c call, p page, f curate.Selection) (list []Correct
 			return nil, "", err
 		}
 		switch made := correctionOf(r, by); {
-		case !made.mentions(words):
+		case !made.mentions(words), curate.IsRepeat(c.ctx, h.cat.Reader, r):
 		case len(list) == p.size:
 			return list, strconv.FormatUint(r.Number-before, 10), nil
 		default:

@@ -48,6 +48,7 @@ func (h *correctionAPI) searchQuestions(c call, req QuestionSearch) (QuestionPag
 			q = doubtQuestion(found.Doubt)
 		}
 		q.At, q.InCare, q.Source, q.Site, q.Descriptions = found.At, found.InCare, found.Sender, found.Site, found.Descriptions
+		q.Versions = found.Versions
 		page.Questions = append(page.Questions, q)
 	}
 	return page, err

@@ -140,7 +140,7 @@ func New(cfg Config) *Server {
 			sealer: cfg.Sealer, warmer: cfg.Warmer, lister: cfg.Transfer.Lister,
 		},
 		browse: newBrowseAPI(cfg),
-		fix:    &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
+		fix:    &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate, orders: workflow.Orders{Service: cfg.Workflow}},
 		removal: &removalAPI{
 			member: m, cat: m.Catalog(), guard: cfg.Guard, policy: cfg.Policy, backlog: cfg.Backlog,
 			curate: cfg.Curate, query: cfg.Query, now: env.Now, log: env.Log,
@@ -149,7 +149,7 @@ func New(cfg Config) *Server {
 		key:   &keyAPI{member: m, cat: m.Catalog(), keys: cfg.Keys, log: env.Log},
 		token: &tokenAPI{member: m, cat: m.Catalog(), owners: owners, now: env.Now, log: env.Log},
 		ae: &aeAPI{
-			member: m, registry: cfg.Registry, dialer: cfg.Dialer, refusals: cfg.Refusals,
+			member: m, registry: cfg.Registry, dialer: cfg.Dialer, refusals: cfg.Refusals, trail: cfg.AuditStore, recorder: cfg.Recorder,
 			title: cfg.AETitle, web: cfg.Transfer.Web, now: env.Now, log: env.Log,
 		},
 		peer: &exchangeAPI{

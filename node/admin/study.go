@@ -29,7 +29,13 @@ func (h *studyAPI) show(c call) (health.StudyReport, error) {
 	if err := requireStudy(c, h.query.Reach(c.by, access.Query), c.uid()); err != nil {
 		return health.StudyReport{}, err
 	}
-	return h.health.Study(c.ctx, c.uid())
+	report, err := h.health.Study(c.ctx, c.uid())
+	if err != nil {
+		return report, err
+	}
+	caution, err := h.query.Cautions(c.by, access.Query).Of(c.ctx, c.uid(), "")
+	report.Missing, report.Resent = caution.Missing, caution.Resent
+	return report, err
 }
 
 func (h *studyAPI) verify(c call) (health.VerifyReport, error) {

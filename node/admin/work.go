@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // WorklistLine is one entry of the Modality Worklist in `worklist list`. It names no patient.
@@ -45,6 +47,38 @@ type workAPI struct {
 func (h *workAPI) remove(c call) (none, error) {
 	item := workflow.WorklistItem{StudyInstanceUID: c.path("study"), ScheduledProcedureStepID: c.path("step")}
 	return none{}, h.workflow.RemoveWorklistItem(c.ctx, c.by, item)
+}
+
+// WorklistFinish says what takes an entry off the worklist.
+type WorklistFinish struct {
+	// By is "images" if the arrival of its images does that too, or else "mpps".
+	By string `json:"by"`
+}
+
+func (h *workAPI) finish(call) (WorklistFinish, error) {
+	needsMPPS, err := setting.NeedsMPPS.Get(h.member.Catalog())
+	if needsMPPS || err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return WorklistFinish{"mpps"}, err
+	}
+	return WorklistFinish{"images"}, nil
+}
+
+func (h *workAPI) setFinish(c call, req WorklistFinish) (WorklistFinish, error) {
+	switch req.By {
+	case "images":
+		return req, h.member.Do(c.ctx, c.by, setting.NeedsMPPS.Remove())
+	case "mpps":
+		return req, h.member.Do(c.ctx, c.by, setting.NeedsMPPS.Put(true))
+	}
+	return req, fmt.Errorf("%w: by %.20q: want images or mpps", config.ErrUsage, req.By)
+}
+
+// FinishWorklist sets what takes an entry off the worklist. If by is empty, it only returns that.
+func (a aeClient) FinishWorklist(ctx context.Context, by string) (f WorklistFinish, err error) {
+	if by == "" {
+		return f, a.call(ctx, "GET", "/v1/worklist-finish", nil, &f)
+	}
+	return f, a.call(ctx, "PUT", "/v1/worklist-finish", WorklistFinish{by}, &f)
 }
 
 func (h *workAPI) performedStep(c call) (json.RawMessage, error) {

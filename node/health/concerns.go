@@ -18,7 +18,8 @@ func (rep *Reporter) concerns(ctx context.Context) []Finding {
 	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
 		rep.migrationConcerns(ctx), rep.queueConcerns(ctx), rep.routeConcerns(ctx), rep.alertConcerns(ctx),
 		rep.inboxConcerns(ctx), rep.recoveryConcerns(), rep.rotationConcerns(ctx), rep.siteConcerns(ctx),
-		scrubConcerns(rep.cfg.Scrubber.Deadline()), rep.address.concerns(), questionsOf(rep).concerns())
+		scrubConcerns(rep.cfg.Scrubber.Deadline()), rep.address.concerns(), questionsOf(rep).concerns(),
+		reportConcerns(ctx, rep.cfg.Member.Catalog().Reader, rep.env.Now()))
 }
 
 // openConcerns returns the concerns that an admin must act on.

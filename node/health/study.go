@@ -30,6 +30,9 @@ type StudyReport struct {
 	Bytes     int64           `json:"bytes"`
 	Versions  []VersionReport `json:"versions"`
 	Packs     []PackReport    `json:"packs"`
+	// Missing counts the announced images that have not arrived. Resent is set if other versions wait.
+	Missing int  `json:"missing,omitempty"`
+	Resent  bool `json:"resent,omitempty"`
 }
 
 // VersionReport is one version of one instance.

@@ -117,6 +117,8 @@ type AE struct {
 	// that ID if the person has none of its issuer. KeepsForeignIDs turns all this off. Both need edition 7.
 	ForeignPrefix   string
 	KeepsForeignIDs bool
+	// CorrectsOwn lets its resends of its own recent studies count without a curator. It needs edition 7.
+	CorrectsOwn bool
 }
 
 // strings returns every text of the record but those in the keys of its views.
@@ -162,7 +164,7 @@ func (c PutAE) check() error {
 //	TLS   flags u8: 1 required, 2 dial | pins: count, [32] each | CAs | names
 //	keys  count, each tag | values
 //	3   2 | flags u8: 1 user required
-//	4   3 | foreign prefix | keeps foreign IDs u8
+//	4   3 | foreign prefix | flags u8: 1 keeps foreign IDs, 2 corrects its own studies
 const (
 	aeVersion         = 1
 	aeVersionExtended = 2
@@ -175,7 +177,7 @@ const (
 // layout returns the first layout that holds the record.
 func (ae *AE) layout() byte {
 	switch {
-	case ae.ForeignPrefix != "" || ae.KeepsForeignIDs:
+	case ae.ForeignPrefix != "" || ae.KeepsForeignIDs || ae.CorrectsOwn:
 		return aeVersionForeign
 	case ae.UserRequired || ae.Notices >= NoticeRejection:
 		return aeVersionLast
@@ -215,7 +217,7 @@ func appendAE(b []byte, ae AE) []byte {
 	if b = append(b, flags); version == aeVersionLast {
 		return b
 	}
-	return append(appendString(b, ae.ForeignPrefix), bit(ae.KeepsForeignIDs))
+	return append(appendString(b, ae.ForeignPrefix), bit(ae.KeepsForeignIDs)|bit(ae.CorrectsOwn)<<1)
 }
 
 func appendViewKeys(b []byte, keys []Key) []byte {
@@ -282,7 +284,8 @@ func decodeAE(d *decoder, version byte) (ae AE) {
 		d.fail()
 	}
 	if version == aeVersionForeign {
-		ae.ForeignPrefix, ae.KeepsForeignIDs = d.string(maxStringBytes), d.byte() == 1
+		ae.ForeignPrefix, flags = d.string(maxStringBytes), d.byte()
+		ae.KeepsForeignIDs, ae.CorrectsOwn = flags&1 != 0, flags&2 != 0
 	}
 	return ae
 }

@@ -408,7 +408,7 @@ func (s *state) countRejection(before, now bool) error {
 // a second time, by another holder or after a restart, is no arrival: it is as old as the one that is known.
 func (s *state) again(it *AddItem, known time.Time) error {
 	c, err := s.causes(it.StudyInstanceUID, it.SOPInstanceUID)
-	if err != nil || !c.endsWith(it.ReceivedAt) || it.ReceivedAt.Equal(known) {
+	if err = firstError(err, s.askAgain(it, known)); err != nil || !c.endsWith(it.ReceivedAt) || it.ReceivedAt.Equal(known) {
 		return err
 	}
 	return firstError(s.setCauses(it.StudyInstanceUID, it.SOPInstanceUID, nil), s.indexQuality())

@@ -101,7 +101,7 @@ func (s *state) serveVersion(r *CorrectionRecord) (Result, error) {
 			return Result{}, err
 		}
 	}
-	return Result{}, s.setServed(v, true)
+	return Result{}, firstError(s.setServed(v, true), s.announceServed(v.in))
 }
 
 // splitVersion serves a further version besides, under a UID of its own.
@@ -178,7 +178,7 @@ func (s *state) restore(r *CorrectionRecord) (Result, error) {
 	if split, err := s.get(keySplitVersion(r.before)); err != nil || split != nil {
 		return refuse(CodeRaced, "the previous version is now served under another UID; undo that decision first"), err
 	}
-	return Result{}, firstError(s.setServed(v, false), s.setServed(before, true))
+	return Result{}, firstError(s.setServed(v, false), s.setServed(before, true), s.announceServed(before.in))
 }
 
 // countShown counts a version in where it is shown, or out.

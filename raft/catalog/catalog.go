@@ -50,6 +50,7 @@ type Catalog struct {
 	pagings pagings
 	history atomic.Pointer[history] // see HolderAt
 	watcher atomic.Pointer[Watcher]
+	resends resendIndex
 	uids    uidKeys
 	writes  atomic.Uint64 // counts beginnings and ends of changes: odd within one
 

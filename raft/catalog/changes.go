@@ -211,6 +211,16 @@ func (r *Reader) Restless(ctx context.Context) ([]Restless, error) {
 	return collect(eachRow(ctx, r, tableRestless, decodeRestlessRow))
 }
 
+// IsRestless reports whether Restless has a study.
+func IsRestless(ctx context.Context, r *Reader, study string) (is bool, err error) {
+	err = r.read(ctx, func(v *view) error {
+		row, err := v.get(keyText(tableRestless, study))
+		is = row != nil
+		return err
+	})
+	return is, err
+}
+
 // LastChange returns the number of the latest entry of the feed, 0 when there has been none.
 func (r *Reader) LastChange(ctx context.Context) (last uint64, err error) {
 	err = r.read(ctx, func(v *view) error {

@@ -21,8 +21,8 @@ var cardFields = map[dicom.Tag]studyindex.Field{
 	dicom.InstitutionName: studyindex.Institution, dicom.ModalitiesInStudy: studyindex.Modalities,
 }
 
-// cardOf returns the card of a study, or nil if it shows nothing. The fields Node and Devices cost
-// reads of instances, so they are set only if wants accepts them.
+// cardOf returns the card of a study, or nil if it shows nothing. The fields Node, Devices and
+// OtherAccessions cost further reads, so they are set only if wants accepts them.
 func (v *view) cardOf(study *studyRow, wants func(studyindex.Field) bool) (_ *studyindex.Card, err error) {
 	if study == nil || study.instances == 0 {
 		return nil, nil
@@ -48,6 +48,15 @@ func (v *view) cardOf(study *studyRow, wants func(studyindex.Field) bool) (_ *st
 	c.SetCounts(study.instances, study.last)
 	if c.Set(studyindex.Day, ""); study.date() != "" {
 		c.Set(studyindex.Day, dayMark(study.modalities.names()...))
+	}
+	if wants(studyindex.Accession) {
+		o, err := v.orderRefs(study)
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range o.Others {
+			c.AddAccession(n.Number)
+		}
 	}
 	if wants(studyindex.Node) {
 		if c[studyindex.Node], err = v.firstNode(study.uid); err != nil {
@@ -117,7 +126,7 @@ func (v *view) devicesOf(uid string) (devices []string, err error) {
 	err = v.eachShown(uid, "", func(series *seriesRow) (bool, error) {
 		switch {
 		case series.instances == 0:
-		case slices.Contains([]string{"SR", "DOC", "KO", "PR"}, series.modality):
+		case IsNote(series.modality):
 			notes = append(notes, series)
 		default:
 			images = append(images, series)

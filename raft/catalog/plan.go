@@ -20,6 +20,7 @@ type plan struct {
 
 	dates      *dateSpan // set for a plan by date
 	modalities []string  // that such a plan takes in turn
+	isByNumber bool      // the ranges are those of accession numbers
 	// admits, if set, is asked before a study's row is read.
 	admits func(uid string) (admitted, more bool, err error)
 }
@@ -53,7 +54,7 @@ func valueRanges(t table, values []string) []keyRange {
 // planStudies chooses the index for a search of studies that names no study, series or instance.
 func (v *view) planStudies(q *Query) (plan, error) {
 	if ranges := valueRanges(tableByAccession, q.unique(dicom.AccessionNumber)); ranges != nil {
-		return plan{ranges: ranges, at: 1}, nil
+		return plan{ranges: ranges, at: 1, isByNumber: true}, nil
 	}
 	if ranges := valueRanges(tableByPatientID, q.unique(dicom.PatientID)); ranges != nil {
 		return plan{ranges: ranges, at: 1}, nil
@@ -265,7 +266,15 @@ func (s *search) eachStudy(f studyFunc) error {
 	if err != nil {
 		return err
 	}
-	return s.eachPlanned(p, f)
+	wantsMore := true
+	err = s.eachPlanned(p, func(study *studyRow) (_ bool, err error) {
+		wantsMore, err = f(study)
+		return wantsMore, err
+	})
+	if !p.isByNumber || !wantsMore || err != nil {
+		return err
+	}
+	return s.eachByOtherNumber(p, f)
 }
 
 func (v *view) eachIndexed(p plan, r keyRange, f func(*studyRow) (bool, error)) (more bool, err error) {

@@ -329,8 +329,11 @@ func (s *search) all(list []matcher, r *record) (bool, error) {
 			}
 			a.value = []byte(value)
 		}
-		if !m.matches(a) {
-			return false, nil
+		if m.matches(a) {
+			continue
+		}
+		if ok, err := s.matchesOtherNumber(m, r); !ok || err != nil {
+			return false, err
 		}
 	}
 	return true, nil

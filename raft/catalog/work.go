@@ -74,8 +74,14 @@ const (
 	WorkBatch  WorkKind = 22 // one action on many studies, or a part of its state
 	WorkUpload WorkKind = 23 // an upload link, or what has arrived through it
 
-	workKindLast = WorkUpload
+	// WorkArrival needs EditionArrivals. It says that a study lacks images, or that an order has them.
+	WorkArrival WorkKind = 24
+
+	workKindLast = WorkArrival
 )
+
+// EditionArrivals is the edition that brought WorkArrival.
+const EditionArrivals = 7
 
 // EditionHL7 is the edition that brought the work kinds from WorkHL7Message on.
 const EditionHL7 = 5
@@ -118,6 +124,9 @@ type WorkEvent struct {
 func (PutWork) number() commandNumber { return numberPutWork }
 
 func (c PutWork) edition() int {
+	if c.Kind >= WorkArrival {
+		return EditionArrivals
+	}
 	if c.Kind >= WorkLabel {
 		return EditionRecords
 	}

@@ -58,7 +58,7 @@ type WrapRecord struct {
 
 func (PutRecord) number() commandNumber  { return numberPutRecord }
 func (WrapRecord) number() commandNumber { return numberWrapRecord }
-func (PutRecord) edition() int           { return EditionRecords }
+func (c PutRecord) edition() int         { return max(EditionRecords, c.Work.edition()) }
 func (WrapRecord) edition() int          { return EditionRecords }
 
 func (c PutRecord) check() error {

@@ -60,6 +60,7 @@ var kindsOfWork = []KindOfWork{
 	{Kind: WorkLabel},
 	{Kind: WorkBatch},
 	{Kind: WorkUpload},
+	{Kind: WorkArrival},
 	{Kind: WorkPerformed},
 	{Kind: WorkHidden, Setting: "retention/hidden/"},
 	{Kind: WorkOwed, Setting: "owed/"},

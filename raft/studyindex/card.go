@@ -40,6 +40,7 @@ const (
 	Time
 	Sex
 	UID
+	OtherAccessions // folded, each behind a backslash
 	fieldCount
 )
 
@@ -73,6 +74,19 @@ func (c *Card) Set(f Field, value string) {
 	if c[f] = clip(text, TextBytesMax); f.hasOriginal() {
 		c[f] += originalMark + clip(value, TextBytesMax)
 	}
+}
+
+// AddAccession adds a number to OtherAccessions. Searches for Accession find it too.
+func (c *Card) AddAccession(number string) {
+	c[OtherAccessions] += `\` + clip(Fold(number), TextBytesMax)
+}
+
+// Values returns the text of a field. For Accession, the other numbers follow.
+func (c *Card) Values(f Field) []string {
+	if f != Accession || c[OtherAccessions] == "" {
+		return []string{c[f]}
+	}
+	return append([]string{c[f]}, strings.Split(c[OtherAccessions][1:], `\`)...)
 }
 
 // SetCounts sets Instances and Received.

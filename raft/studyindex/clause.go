@@ -83,8 +83,12 @@ func Among(uids map[string]bool) Source {
 // may begin at any word, and only letters and digits count.
 func Begins(f Field, text string) Source {
 	if f != Name {
-		has := func(c *Card) bool { return strings.HasPrefix(c[f], text) }
-		return Source{f, has, func(c *candidates) { c.addPrefix(keyOrder(f, inKey(text))) }}
+		has := func(c *Card) bool { return strings.HasPrefix(c[f], text) || f == Accession && AlsoBegins(text).has(c) }
+		return Source{f, has, func(c *candidates) {
+			if c.addPrefix(keyOrder(f, inKey(text))); f == Accession {
+				AlsoBegins(text).open(c)
+			}
+		}}
 	}
 	if text = letters(text); text == "" {
 		return Dated("", "")
@@ -100,19 +104,29 @@ func Begins(f Field, text string) Source {
 	return Source{f, has, func(c *candidates) { c.addPrefix(keyOf(kindWord, f, clip(text, tailBytesMax))) }}
 }
 
+// AlsoBegins is the studies with one of OtherAccessions that begins with a folded text.
+func AlsoBegins(text string) Source {
+	has := func(c *Card) bool { return c[OtherAccessions] != "" && strings.Contains(c[OtherAccessions], `\`+text) }
+	return Source{Accession, has, func(c *candidates) { c.addPrefix(keyOf(kindWord, Accession, clip(inKey(text), tailBytesMax))) }}
+}
+
 // Contains is the studies whose Name, ID or Accession contains a folded text. For Name, only letters
 // and digits count.
 func Contains(f Field, text string) Source {
-	plain, starts := inKey, byte(kindOrder)
+	plain, kinds := inKey, []byte{kindOrder, kindTail}
 	if f == Name {
-		plain, starts = letters, kindWord
+		plain, kinds[0] = letters, kindWord
+	} else if f == Accession {
+		kinds = append(kinds, kindWord)
 	}
 	if text = plain(text); text == "" {
 		return Dated("", "")
 	}
-	has := func(c *Card) bool { return strings.Contains(plain(c[f]), text) }
+	has := func(c *Card) bool {
+		return strings.Contains(plain(c[f]), text) || f == Accession && strings.Contains(plain(c[OtherAccessions]), text)
+	}
 	return Source{f, has, func(c *candidates) {
-		for _, kind := range []byte{starts, kindTail} {
+		for _, kind := range kinds {
 			c.addInside(keyOf(kind, f, ""), []byte(clip(text, tailBytesMax-stride)), stride-1)
 		}
 	}}

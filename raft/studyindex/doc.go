@@ -8,7 +8,7 @@
 //	f0 12 ref                   card: version, then each text with its length
 //	f0 13 field text            dictionary: version, the number of studies with this text
 //	f0 14 field text 00 ref     the studies in the order of a field
-//	f0 15 field tail 00 ref     the text from each word of a name on
+//	f0 15 field tail 00 ref     the text from each word of a name on, and each further accession number
 //	f0 16 field tail 00 ref     the text from every third byte of a word, ID or accession number on
 //
 // A ref is the study's date and time, inverted (6 bytes), and a hash of its UID (7 bytes). So the

@@ -79,8 +79,13 @@ func (c *Card) rows() map[string][]byte {
 		rows[string(r.append(keyOf(kind, f, clip(tail, tailBytesMax)+"\x00")))] = []byte(value)
 	}
 	for _, f := range []Field{ID, Accession} {
-		for at := stride; at < len(c[f]); at += stride {
-			addTail(kindTail, f, inKey(c[f][at:]), "")
+		for i, text := range c.Values(f) {
+			if i > 0 {
+				addTail(kindWord, f, inKey(text), "")
+			}
+			for at := stride; at < len(text); at += stride {
+				addTail(kindTail, f, inKey(text[at:]), "")
+			}
 		}
 	}
 	rest := letters(c[Name])

@@ -1,8 +1,12 @@
 package recorder
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"net/url"
+	"slices"
+	"strings"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
@@ -25,11 +29,12 @@ func WithQuery(ctx context.Context, query func() audit.Query) context.Context {
 	return context.WithValue(ctx, queryKey{}, query)
 }
 
-// WithIdentifier is WithQuery for a C-FIND.
+// WithIdentifier is WithQuery for a C-FIND. Its records also list the keys that have a value.
 func WithIdentifier(ctx context.Context, class string, identifier *dicom.Dataset) context.Context {
 	if identifier == nil {
 		return ctx
 	}
+	ctx = access.WithRequest(ctx, &access.Request{Object: strings.Join(keysIn(identifier), ", ")})
 	return WithQuery(ctx, func() audit.Query {
 		encoded, err := identifier.Encode(nil, dicom.ExplicitVRLittleEndian)
 		if err != nil {
@@ -37,6 +42,31 @@ func WithIdentifier(ctx context.Context, class string, identifier *dicom.Dataset
 		}
 		return audit.Query{SOPClass: class, Terms: string(encoded)}
 	})
+}
+
+// plainKeys are those whose values the log may keep. It already names patients by their IDs. A name or
+// a birth date would outlive the patient's erasure.
+var plainKeys = []dicom.Tag{
+	dicom.QueryRetrieveLevel, dicom.PatientID, dicom.IssuerOfPatientID, dicom.AccessionNumber, dicom.StudyDate, dicom.StudyTime,
+	dicom.Modality, dicom.ModalitiesInStudy, dicom.ScheduledStationAETitle, dicom.ScheduledStationName, dicom.ScheduledProcedureStepStatus,
+	dicom.ScheduledProcedureStepStartDate, dicom.ScheduledProcedureStepStartTime,
+}
+
+func keysIn(identifier *dicom.Dataset) (keys []string) {
+	for _, el := range identifier.Elements {
+		for _, item := range el.Items[:min(len(el.Items), 1)] {
+			keys = append(keys, keysIn(item)...)
+		}
+		if len(bytes.Trim(el.Value, "* \x00")) == 0 || el.Tag == dicom.SpecificCharacterSet || el.Tag.IsGroupLength() {
+			continue
+		}
+		value := "(hidden)"
+		if slices.Contains(plainKeys, el.Tag) {
+			value = strings.Join(identifier.Strings(el.Tag), `\`)
+		}
+		keys = append(keys, cmp.Or(el.Tag.Keyword(), el.Tag.String())+"="+value)
+	}
+	return keys
 }
 
 // URLQuery returns the query of an HTTP search. It leaves out a bearer token (RFC 6750 §2.3).

@@ -6,6 +6,8 @@ const (
 	// WaitMax is how long a report waits for its images. An ORU feed also carries results that
 	// never get any, and those must not fill the catalog.
 	WaitMax = 90 * 24 * time.Hour
+	// overdueReadMax keeps Overdue quick enough for each scrape of the metrics.
+	overdueReadMax = 2000
 
 	// reportsMax bounds the OBR segments of one message, and documentsMax the files of one report.
 	reportsMax   = 100

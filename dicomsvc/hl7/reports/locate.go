@@ -7,6 +7,8 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
 	"osteon/raft/catalog"
 )
 
@@ -36,8 +38,8 @@ func (l location) doubtful() bool {
 	return len(l.studies) == 0 && (len(l.strangers) > 0 || l.contradicted || l.mergedIn)
 }
 
-// locate finds the studies of a report by their UID, or else by accession number, or else by the
-// document that it follows. A study must belong to the report's patient, or to a linked identity.
+// locate finds the studies of a report by their UID, or else by accession number, or else by its
+// order, or else by the document that it follows. A study must belong to the report's patient, or to a linked identity.
 func (s *Service) locate(ctx context.Context, a address) (found location, err error) {
 	for _, patient := range a.Patients {
 		keys, err := s.cfg.Identity.Linked(ctx, patient)
@@ -58,6 +60,11 @@ func (s *Service) locate(ctx context.Context, a address) (found location, err er
 	}
 	for _, number := range a.Accessions {
 		if err := s.locateBy(ctx, a, key(dicom.AccessionNumber, number), &found); err != nil || len(found.studies) > 0 {
+			return found, err
+		}
+	}
+	for _, number := range a.Accessions {
+		if err := s.locateByOrder(ctx, a, number, &found); err != nil || len(found.studies) > 0 {
 			return found, err
 		}
 	}
@@ -106,7 +113,7 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 		switch {
 		case err != nil:
 			return err
-		case m.Attributes.String(k.Tag) != k.Values[0]: // the search took a character for a wildcard
+		case m.Attributes.String(k.Tag) != k.Values[0]: // it has a further number, or the search saw a wildcard
 		case slices.Contains(found.own, m.PatientKey), slices.Contains(a.Patients, m.PatientKey): // one in question follows no merge
 			ofOwn = append(ofOwn, m)
 		case slices.Contains(found.linked, m.PatientKey):
@@ -153,6 +160,59 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 	return err
 }
 
+// locateByOrder adds the patient's studies that fulfil the order with a number, although they have
+// another accession number or none.
+func (s *Service) locateByOrder(ctx context.Context, a address, number string, found *location) error {
+	ids := slices.Concat(a.Patients, found.own)
+	ordered, err := s.orderedAs(ctx, number, ids)
+	if err != nil {
+		return err
+	}
+	keys := []catalog.Key{key(dicom.AccessionNumber, number)}
+	for _, uid := range ordered {
+		keys = append(keys, key(dicom.StudyInstanceUID, uid))
+	}
+	for _, k := range keys {
+		for m, err := range s.reader().Search(ctx, s.cfg.Ring.AsSystem(), &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{k}, Limit: studiesMax}) {
+			if err != nil {
+				return err
+			}
+			uid, isOwn := m.StudyInstanceUID, slices.Contains(ids, m.PatientKey)
+			if !isOwn || m.Attributes.String(dicom.AccessionNumber) == number || slices.Contains(found.studies, uid) {
+				continue
+			}
+			numbers, err1 := s.numbersOf(ctx, uid)
+			e, err2 := s.exam(ctx, uid)
+			fulfils := slices.ContainsFunc(numbers, func(n catalog.OrderNumber) bool {
+				return n.Number == number && (n.Issuer == "" || a.AccessionIssuer == "" || n.Issuer == a.AccessionIssuer)
+			})
+			if err = cmp.Or(err1, err2); err == nil && fulfils && (k.Tag == dicom.StudyInstanceUID || mayShareIssuer(e.stored.PatientKey, a.Patients[0])) {
+				err = s.admit(ctx, a, e, found)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// numbersOf returns the accession numbers of a study, and of the orders that have its UID.
+func (s *Service) numbersOf(ctx context.Context, study string) ([]catalog.OrderNumber, error) {
+	refs, err := catalog.OrderRefsOf(ctx, s.reader(), study)
+	if status.IsNotFound(err) {
+		return nil, nil
+	} else if err != nil || s.cfg.Workflow == nil {
+		return refs.Numbers(), err
+	}
+	numbers := refs.Numbers()
+	entries, _, err := workflow.Orders{Service: s.cfg.Workflow}.Of(ctx, s.reader(), study)
+	for _, entry := range entries {
+		numbers = append(numbers, catalog.OrderNumber{Number: entry.String(dicom.AccessionNumber)})
+	}
+	return numbers, err
+}
+
 // isUnplaced reports whether another hospital than a report's may have numbered a study. That is so if the
 // study was moved in from another issuer, or came under another ID and names no issuer at all.
 func isUnplaced(a address, e exam, study *dicom.Dataset) bool {
@@ -183,17 +243,17 @@ func (s *Service) orderedAs(ctx context.Context, number string, ids []catalog.Pa
 	if s.cfg.Workflow == nil {
 		return nil, nil
 	}
-	keys := []catalog.Key{key(dicom.AccessionNumber, number)}
-	for entry, err := range s.cfg.Workflow.Worklist(ctx, s.cfg.Ring.AsSystem(), keys, catalog.Extended{}) {
-		if err != nil {
+	entries, err := workflow.Orders{Service: s.cfg.Workflow}.Numbered(ctx, number)
+	for _, entry := range entries {
+		if err := s.cfg.Workflow.FollowPatient(ctx, entry); err != nil {
 			return nil, err
 		}
 		named := catalog.PatientKey{ID: entry.String(dicom.PatientID), Issuer: entry.String(dicom.IssuerOfPatientID)}
-		if entry.String(dicom.AccessionNumber) == number && slices.ContainsFunc(ids, func(id catalog.PatientKey) bool { return catalog.SameID(named, id) }) {
+		if slices.ContainsFunc(ids, func(id catalog.PatientKey) bool { return catalog.SameID(named, id) }) {
 			uids = append(uids, entry.String(dicom.StudyInstanceUID))
 		}
 	}
-	return uids, nil
+	return uids, err
 }
 
 // sharesNumbers reports whether the accession numbers of a report and a study have one issuer.

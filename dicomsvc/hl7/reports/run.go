@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/internal/job"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
@@ -173,12 +172,12 @@ func (f *filer) anyWaits(ctx context.Context) bool {
 
 func (f *filer) markReportsOf(ctx context.Context, study string) error {
 	values := []string{study}
-	query := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{key(dicom.StudyInstanceUID, study)}}
-	for m, err := range f.cfg.Catalog.Search(ctx, f.cfg.Ring.AsSystem(), query) {
-		if err != nil {
-			return err
-		}
-		values = append(values, m.Attributes.String(dicom.AccessionNumber))
+	numbers, err := f.numbersOf(ctx, study)
+	if err != nil {
+		return err
+	}
+	for _, n := range numbers {
+		values = appendNew(values, n.Number)
 	}
 	versions, err := List(ctx, f.cfg.Catalog.Reader, study)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"osteon/dicomsvc/hl7"
 	rec "osteon/dicomsvc/internal/record"
@@ -192,4 +193,18 @@ func (s *Service) remove(ctx context.Context, h head) error {
 		}
 	}
 	return nil
+}
+
+// Overdue counts the reports that have waited for their images since before a time, and returns when
+// the latest of them came. It reads at most overdueReadMax reports.
+func Overdue(ctx context.Context, r *catalog.Reader, before time.Time) (n int, latest time.Time, err error) {
+	rows, err := heads.First(ctx, r, stateWaiting, stateWaiting, overdueReadMax)
+	for _, row := range rows {
+		if h, err := decodeHead(row.Body); err == nil && h.Received.Before(before) { // Run reports a damaged one
+			if n++; h.Received.After(latest) {
+				latest = h.Received
+			}
+		}
+	}
+	return n, latest, err
 }

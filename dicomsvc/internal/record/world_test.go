@@ -104,11 +104,11 @@ func (w *world) approve(r catalog.Request) {
 	}
 }
 
-// finalize waits until the old records have their envelopes. It adds the samples of edition 6.
+// finalize waits until the old records have their envelopes. It adds the samples of later editions.
 func (w *world) finalize() {
 	w.Helper()
 	if !w.cat.Reached(catalog.EditionRecords) {
-		w.do(setting.Edition.Put(catalog.EditionRecords))
+		w.do(setting.Edition.Put(catalog.EditionArrivals))
 		w.addSamples(func(kind catalog.WorkKind) bool { return !inEdition5(kind) })
 	}
 	w.ring.Await("every kind is indexed", func() bool {

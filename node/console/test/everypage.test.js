@@ -16,6 +16,7 @@ const conflicting = study({ uid: hostile.uid, series: hostile.series, slices: 1,
 const patientData = ["Zimmerli", "Quirin", "ZQ-48151623", "ACC-7729104", "Xiphoid", plain.uid, hostile.uid];
 
 const addresses = {
+  "/device": `/device?${new URLSearchParams({ title: markup })}`,
   "/studies/{uid}": `/studies/${hostile.uid}`,
   "/patient": `/patient?${new URLSearchParams({ id: "\"><b id=injected>", issuer: "<i id=injected>" })}`,
 };

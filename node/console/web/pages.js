@@ -44,6 +44,7 @@ export const pages = [
   { path: "/holds", title: "Holds", action: "curate", module: "holds", group: "Curation", icon: "lock" },
 
   { path: "/aes", title: "Devices (AEs)", action: "observe", module: "aes", group: "Connections", icon: "plug" },
+  { path: "/device", title: "Device", action: "observe", module: "device", under: "/aes" },
   { path: "/hl7-senders", title: "HL7 senders", action: "observe", module: "hl7-senders", group: "Connections", icon: "plug" },
   { path: "/routes", title: "Routes", action: "admin", module: "routes", group: "Connections", icon: "external" },
   { path: "/migration", title: "Migration", action: "observe", module: "migration", group: "Connections", icon: "download" },

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/status"
@@ -23,7 +24,7 @@ type entry struct {
 	id, kind string
 	at       time.Time
 	item     catalog.QCItem // zero for a doubt about patients
-	// isSettled is set while a move answers it. Its undoing opens the question again.
+	// isSettled is set while a move answers it, or while the question about a resend covers it.
 	isSettled bool
 	about     []subject
 }
@@ -37,7 +38,8 @@ type subject struct {
 	node    place.NodeID
 }
 
-// A question is one line of the list. All studies in question under one ID make one.
+// A question is one line of the list. All studies in question under one ID make one, and so do
+// the further versions of a study.
 type question struct {
 	key     string
 	at      time.Time // of its oldest entry
@@ -55,6 +57,9 @@ type patient struct {
 func (e *entry) key() string {
 	if p := e.about[0].patient; e.item.Kind == catalog.QCIdentity && !catalog.PlaceholderID(p.ID) {
 		return keyOf(p)
+	}
+	if e.item.Kind.IsResend() {
+		return curate.ResendKey(e.item)
 	}
 	return e.id
 }
@@ -167,7 +172,9 @@ func (u updater) update(ctx context.Context) (err error) {
 		err = errors.Join(err, u.readStudy(ctx, uid))
 	}
 	for item := range touched.Asked {
-		err = errors.Join(err, u.readAsked(ctx, item))
+		if err = errors.Join(err, u.readAsked(ctx, item)); item.Kind == catalog.QCDigest {
+			err = errors.Join(err, u.readAsked(ctx, catalog.QCItem{Kind: catalog.QCPatient, Version: item.Version}))
+		}
 	}
 	for id := range touched.Doubts {
 		d, failed := u.register.RaisedAs(ctx, id)
@@ -294,6 +301,12 @@ func (u updater) readAsked(ctx context.Context, key catalog.QCItem) error {
 	if item.Kind == 0 || err != nil {
 		u.set(id, nil)
 		return err
+	}
+	if item.Kind == catalog.QCPatient {
+		_, isResent, err := catalog.Asked(ctx, u.cfg.Catalog.Reader, catalog.QCDigest, item.Version)
+		if isOpen = isOpen && !isResent; err != nil {
+			return err
+		}
 	}
 	l, err1 := u.cfg.Catalog.Find(ctx, item.Version)
 	s := subject{patient: l.Instance.PatientKey, sender: l.Instance.CallingAE, node: l.Instance.ReceivedBy}

@@ -44,6 +44,8 @@ type Question struct {
 	Doubt identity.Doubt
 	// Sender and Site say where the study or the instance came from.
 	Sender, Site string
+	// Versions counts those of a resend. Only a page sets it.
+	Versions int
 	// Descriptions has those of the Patient ID. For a question about an instance, it has that of its study.
 	Descriptions []Description
 
@@ -182,13 +184,23 @@ func show(ctx context.Context, c *access.Call, q Question) {
 
 // describe returns the question that some entries make. It has no ID if the caller may see none of them.
 func (l *lister) describe(ctx context.Context, entries []*entry) (q Question, err error) {
-	for _, e := range entries {
+	candidates := entries
+	if entries[0].item.Kind.IsResend() { // its newest version stands for a resend
+		candidates = slices.Clone(entries)
+		slices.Reverse(candidates)
+	}
+	for _, e := range candidates {
 		if !l.matches(e) {
 			continue
 		}
 		if q, err = l.questionOf(ctx, l.call.Who, e); q.ID != "" || err != nil {
-			q.Site = string(l.sites[e.about[0].node])
+			if q.Site = string(l.sites[e.about[0].node]); e.item.Kind.IsResend() {
+				q.Versions = len(entries)
+			}
 			return q, err
+		}
+		if e.item.Kind.IsResend() {
+			break
 		}
 	}
 	return q, nil

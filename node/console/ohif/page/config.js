@@ -43,12 +43,14 @@ async function certainPriors(current, studies) {
 const cautions = [
   ["patient-in-question", "The patient of this study is in question. Ask a curator."],
   ["mixed-patients", "Some images of this study name another patient. Ask a curator."],
+  ["newer-version-waits", "A device has sent this study again with changes. You see the earlier version."],
+  ["images-missing", "This study is incomplete. Some announced images have not arrived."],
   ["patient-unchecked", "The archive could not check whose study this is. Reload the page."],
 ];
 let warnedOf = "";
 
 /**
- * Shows the archive's warnings about the patient of the open studies.
+ * Shows the archive's warnings about the open studies.
  * @returns {Promise<void>}
  */
 async function warnOfPatient() {

@@ -6,6 +6,7 @@ import { field, select } from "../lib/form.js";
 import { count, dicomDate, moment, personName } from "../lib/format.js";
 import { load } from "../lib/load.js";
 import { banner, empty, note, pageHeader } from "../lib/ui.js";
+import { missingBanner } from "../pages/study/caution.js";
 import { fetchStudy, offers, text } from "../pages/study/dicomweb.js";
 import { saveLink } from "../pages/study/documents.js";
 import { seriesBrowser, successive } from "../pages/study/series.js";
@@ -82,7 +83,7 @@ function chooser(link, found, choose) {
  * @returns {HTMLElement}
  */
 function studyView(link, uid, signal) {
-  return load(signal, (options) => fetchStudy(uid, options), ({ study, series }) => {
+  return load(signal, (options) => fetchStudy(uid, options), ({ study, series, missing, resent }) => {
     if (!study || series.length === 0) {
       return [pageHeader("Shared images"), empty("This study has nothing to show",
         "Its files could not be shared, or they are no longer in the archive. Ask the sender.")];
@@ -97,6 +98,8 @@ function studyView(link, uid, signal) {
           link.download && saveLink("Download ZIP", url("/zip", { query: { study: uid } }), ""),
         ],
       }),
+      resent && banner("warn", "These images may be corrected", h("p", null, "The hospital has a newer version to check.")),
+      missingBanner(series, missing),
       seriesBrowser(series, name, signal),
     ];
   });

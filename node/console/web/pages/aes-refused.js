@@ -28,19 +28,19 @@ const causes = {
     "The device called from an address that it may not use.",
     "If it has moved, add this address to “May call from”. Otherwise find out who uses its AE title.",
   ],
-  "a service that this AE may not use was asked for": [
+  "this AE requested a service that it may not use": [
     "The device asked for something that it may not do.", "If it needs this service, edit the device and allow it.",
   ],
 };
 
 /**
  * @param {Fetching} options
- * @param {string} [since]
+ * @param {{since?: string, ae?: string}} query
  * @returns {Promise<{log: Schemas["admin.AELog"], aes: ListedAE[]}>}
  */
-async function fetchRefusals(options, since) {
+async function fetchRefusals(options, query) {
   const [log, aes] = await Promise.all([
-    get("/api/v1/ae-log", { ...options, query: { since } }), get("/api/v1/ae", options),
+    get("/api/v1/ae-log", { ...options, query }), get("/api/v1/ae", options),
   ]);
   return { log, aes: aes ?? [] };
 }
@@ -51,7 +51,7 @@ async function fetchRefusals(options, since) {
  * @returns {boolean}
  */
 function isStillUnknown(refusal, aes) {
-  return refusal.why === unregistered && !aes.some((ae) => ae.title === refusal.calling);
+  return refusal.why.startsWith(unregistered) && !aes.some((ae) => ae.title === refusal.calling);
 }
 
 /**
@@ -60,7 +60,7 @@ function isStillUnknown(refusal, aes) {
  * @returns {HTMLElement & {reload: () => Promise<void>}}
  */
 export function unknownCallers(signal) {
-  const region = live(signal, (options) => fetchRefusals(options, "24h"), ({ log, aes }) => {
+  const region = live(signal, (options) => fetchRefusals(options, { since: "24h" }), ({ log, aes }) => {
     const titles = [...new Set(log.events?.filter((e) => isStillUnknown(e, aes)).map((e) => e.calling))];
     region.hidden = titles.length === 0;
     const who = titles.length <= 3 ? list(titles) : count(titles.length, "device");
@@ -73,10 +73,11 @@ export function unknownCallers(signal) {
 
 /**
  * @param {AbortSignal} signal
+ * @param {string} [ae] lists only the calls of this title
  * @returns {HTMLElement & {reload: () => Promise<void>}}
  */
-export function refusedCalls(signal) {
-  return live(signal, fetchRefusals, ({ log, aes }, reload) => {
+export function refusedCalls(signal, ae) {
+  return live(signal, (options) => fetchRefusals(options, { ae }), ({ log, aes }, reload) => {
     const events = log.events?.toReversed() ?? [];
     const silent = log.others?.filter((other) => other.error).map((other) => other.node) ?? [];
     return [
@@ -127,7 +128,7 @@ function explanation(e) {
  */
 function action(e, aes, reload) {
   const ae = aes.find(({ title }) => title === e.calling);
-  if (ae && e.why === unregistered) return badge("good", "Now registered");
+  if (ae && e.why.startsWith(unregistered)) return badge("good", "Now registered");
   if (!may("admin")) return null;
   if (isStillUnknown(e, aes)) {
     const taken = aes.map(({ title }) => title);

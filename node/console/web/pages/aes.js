@@ -12,7 +12,7 @@ import { destination } from "./aes-destination.js";
 import { addAE, editAE, removeAE } from "./aes-form.js";
 import { refusedCalls, unknownCallers } from "./aes-refused.js";
 import { addressesOf, notices, originsOf, phrase, services, settingsOf, usualServices } from "./aes-words.js";
-import { twoLines } from "./config-parts.js";
+import { twoLines, when } from "./config-parts.js";
 import { firstAdminAdvice } from "./first-admin.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -75,10 +75,11 @@ function deviceList(signal, reload) {
         : "An admin can add devices here."));
     }
     return table("Registered devices", aes, [
-      { title: "AE title", cell: (ae) => row(h("strong", null, ae.title), marks(ae)) },
+      { title: "AE title", cell: (ae) => row(h("a", { href: href("/device", { title: ae.title }) }, h("strong", null, ae.title)), marks(ae)) },
       { title: "Address", cell: (ae) => addressesOf(ae).join(", ") || ae.dicomweb?.url || "None" },
       { title: "Calls from", cell: (ae) => originsOf(ae).replace(/^0\.0\.0\.0$/, "Nowhere") || "Anywhere" },
       { title: "May", cell: (ae) => twoLines(servicesOf(ae), forwardingOf(ae)) },
+      { title: "Last heard", cell: (ae) => (ae.last_heard ? when(ae.last_heard) : "Never") },
       { title: "Actions", hideTitle: true, class: "end", cell: (ae) => actions(ae, reload) },
     ]);
   });

@@ -21,7 +21,7 @@ const operations = new Map(Object.entries({
   "C-STORE": "Store images", "STOW-RS": "Store images", "QIDO-RS": "Search for studies", "C-FIND": "Search",
   "WADO-RS": "View or download images", "WADO-URI": "View or download images", "C-GET": "Retrieve images",
   "C-MOVE": "Send images to a device", "N-ACTION": "Confirm that images are safe", MPPS: "Report an examination",
-  forward: "Forward a study", association: "Connect over DICOM", changes: "Follow the change feed",
+  "C-ECHO": "Test the connection", forward: "Forward a study", association: "Connect over DICOM", changes: "Follow the change feed",
   "GET worklist": "Read the worklist", "emergency access": "Begin emergency access",
 }));
 let knowsRoutes = false;
@@ -64,7 +64,7 @@ export async function learnRoutes(options) {
  * @param {AuditRecord} r
  * @returns {string}
  */
-function operationOf(r) {
+export function operationOf(r) {
   const name = r.operation || r.action;
   return readFormOf(r) ?? operations.get(name) ?? capitalised(name);
 }
@@ -178,7 +178,7 @@ function patients(subjects) {
 function result(r) {
   if (r.denied) return badge("bad", "Denied");
   if (r.failed) return badge("warn", "Failed");
-  return r.outcome === "nothing found" ? "Nothing found" : "Done";
+  return r.outcome.startsWith("nothing found") ? "Nothing found" : "Done";
 }
 
 /**

@@ -206,7 +206,7 @@ function entry(study, latest) {
   const otherBirth = study.birth_date && study.birth_date !== latest.birth_date;
   const differs = otherBirth || patientName(study).toLowerCase() !== patientName(latest).toLowerCase();
   const details = [
-    study.institution, count(study.series, "series", "series"), count(study.instances, "image"),
+    study.institution, count(study.series, "series", "series"), count(study.instances - (study.notes ?? 0), "image"),
     study.accession && `Accession ${study.accession}`,
     !isOf(study, { id: latest.patient_id, issuer: latest.issuer })
       && `Linked ID ${patientLabel(patientKey(study.patient_id, study.issuer))}`,

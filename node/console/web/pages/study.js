@@ -15,7 +15,7 @@ import { deidentifiedButton } from "./deidentify/download.js";
 import { addDocumentButton } from "./import/document.js";
 import { studyLabels } from "./labels.js";
 import { shareButton } from "./share/create.js";
-import { cautionBanner } from "./study/caution.js";
+import { cautionBanner, missingBanner } from "./study/caution.js";
 import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
 import { saveLink } from "./study/documents.js";
 import { sendButton } from "./study/send.js";
@@ -49,6 +49,9 @@ export default function studyPage({ params: { uid }, signal }) {
       is.doubted && cautionBanner("The patient of this study is in question",
         "The study may be another person's. Quality control says why."),
       series.some((one) => one.stray) && cautionBanner("Some images name another patient", "Their series are marked."),
+      is.resent && cautionBanner("A newer version of this study waits",
+        "A device has sent it again with changes. You see the earlier version."),
+      missingBanner(series, is.missing),
       is.incomplete && banner("warn", "This study is incomplete",
         h("p", null, "The old archive did not send all of its images. Reload the page to try again.")),
       text(study, "00080056") === "UNAVAILABLE" && banner("bad", "Images of this study are unavailable here",

@@ -54,7 +54,7 @@ const offers = [
   { title: "Device", class: "wraps", cell: (s) => s.devices },
   { title: "Received", order: "-received", class: "nowrap", cell: (s) => arrival(s, "") },
   { title: "Series", class: "end", cell: (s) => number(s.series) },
-  { title: "Images", order: "-instances", class: "end", cell: (s) => number(s.instances) },
+  { title: "Images", order: "-instances", class: "end", cell: (s) => number(s.instances - (s.notes ?? 0)) },
 ];
 
 /** @returns {string[]} the titles of the chosen columns */

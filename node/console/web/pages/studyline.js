@@ -53,10 +53,11 @@ export function modalityBadges(study) {
 
 /**
  * @param {Study} study
- * @returns {import("../lib/dom.js").Content} marks if the patient is in question, or images are out of reach
+ * @returns {import("../lib/dom.js").Content} marks if the study is in question, or images are missing or out of reach
  */
-export function cautionBadges({ doubted, mixed, unavailable }) {
+export function cautionBadges({ doubted, mixed, unavailable, resent, missing }) {
   return [doubted && [" ", badge("warn", "Patient in question")], mixed && [" ", badge("warn", "Names two patients")],
+    resent && [" ", badge("warn", "Newer version waits")], !!missing && [" ", badge("warn", "Incomplete")],
     unavailable && [" ", badge("bad", "Unavailable")]];
 }
 
@@ -64,9 +65,10 @@ export function cautionBadges({ doubted, mixed, unavailable }) {
  * @param {Study} study
  * @returns {import("../lib/dom.js").Content} the mark for a report, and the labels
  */
-export function marks({ has_report: hasReport, labels }) {
+export function marks({ has_report: hasReport, draft, labels }) {
   return (hasReport || labels) && h("div", { class: "labels" },
-    hasReport && badge("good", "Has a report"), labels?.split(",").map((name) => labelChip(name)));
+    hasReport && (draft ? badge("neutral", "Preliminary report") : badge("good", "Has a report")),
+    labels?.split(",").map((name) => labelChip(name)));
 }
 
 /**

@@ -20,7 +20,7 @@ import { attributeName, attributeValue, nameOf, patientKey, patientLabel, textOf
 
 const studyAttributes = [
   ["00081030", "StudyDescription", "Description"],
-  ["00080050", "AccessionNumber", "Accession number"],
+  ["00080050", "AccessionNumber", "Accession number", "The number of an order attaches the study to it."],
   ["00080020", "StudyDate", "Date"],
   ["00080030", "StudyTime", "Time"],
   ["00080090", "ReferringPhysicianName", "Referring physician", "Write it as Family^Given."],

@@ -34,10 +34,10 @@ import {
 
 /** @type {Kind["answers"]} */
 const versionAnswers = [
-  ["keep", "Keep the first", "Viewers go on showing the first image. The later one stays stored, out of sight."],
-  ["serve", "Use the later one", "Viewers show the later image instead. The first one stays stored, out of sight."],
-  ["both", "Keep both", "They are different images. The later one gets an ID of its own, and viewers show both."],
-  ["discard", "Delete the later one", "Viewers go on showing the first image. The later one is deleted for good."],
+  ["keep", "Keep the first", "Viewers go on showing the first version. The later one stays stored, out of sight."],
+  ["serve", "Use the later one", "Viewers and searches show the later version instead. The first one stays stored, out of sight."],
+  ["both", "Keep both", "They are different images. The later ones get IDs of their own, and viewers show both."],
+  ["discard", "Delete the later one", "Viewers go on showing the first version. The later one is deleted for good."],
 ];
 
 /** @type {Kind["answers"][number]} */
@@ -68,8 +68,8 @@ const kinds = {
     answers: [["keep", "The patient is right", "The study's images all belong to this patient."]],
   },
   digest: {
-    title: "Two versions of one image",
-    lead: "A device sent an image again, with different content. Which version is right?",
+    title: "A study was sent again",
+    lead: "A device sent images again, with different content. Readers get the first version with a warning. Which version is right?",
     columns: ["First version, shown now", "Later version"],
     answers: versionAnswers,
   },
@@ -216,6 +216,7 @@ function context(question, studies) {
       ["Study", studyLink(study)],
       ["First version is in",
         first && [studyLink(first), ` of ${nameOf(first.patient_name)} · `, patientLink(first.patient)]],
+      ["Sent again", !!question.versions && count(question.versions, "image")],
       ["Arrived", moment(question.at)],
     ]),
     disclosure("Details", facts([

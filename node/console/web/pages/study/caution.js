@@ -1,6 +1,7 @@
-// Warns of a study whose patient is in question.
+// Warns of a study that is in question or incomplete.
 
 import { h } from "../../lib/dom.js";
+import { number } from "../../lib/format.js";
 import { href } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
 import { banner } from "../../lib/ui.js";
@@ -13,4 +14,17 @@ import { banner } from "../../lib/ui.js";
 export function cautionBanner(title, text) {
   return banner("warn", title, h("p", null, text, " ",
     may("curate") ? h("a", { href: href("/qc") }, "Answer the open question.") : "Ask a curator."));
+}
+
+/**
+ * @param {{size: number, modality: string}[]} series
+ * @param {number} missing the announced images that have not arrived
+ * @returns {HTMLElement | false}
+ */
+export function missingBanner(series, missing) {
+  const arrived = series.filter(({ modality }) => !["SR", "DOC", "KO", "PR"].includes(modality))
+    .reduce((sum, { size }) => sum + size, 0);
+  return missing > 0 && banner("warn", "This study is incomplete",
+    h("p", null, `${number(arrived)} of ${number(arrived + missing)} announced images ${arrived === 1 ? "has" : "have"} arrived. `,
+      "Ask the department to send the study again."));
 }

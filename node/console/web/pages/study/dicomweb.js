@@ -122,14 +122,15 @@ export function downloadURL(path, media) {
 /**
  * @param {string} path
  * @param {Options} options
- * @returns {Promise<{matches: Dataset[], stale: boolean, incomplete: boolean, warnings: string[]}>} stale if the node is cut off from the ring
+ * @returns {Promise<{matches: Dataset[], stale: boolean, incomplete: boolean, warnings: string[], missing: number}>} stale if the node is cut off from the ring
  */
 async function search(path, options) {
   const response = await send("GET", path, null, { ...options, headers: dicomJSON });
   const warnings = response.headers.get("Osteon-Warning")?.split(/, */) ?? [];
   const stale = warnings.includes("stale");
   const incomplete = warnings.includes("incomplete");
-  return { matches: response.status === 204 ? [] : await response.json(), stale, incomplete, warnings };
+  const missing = Number(response.headers.get("Osteon-Missing"));
+  return { matches: response.status === 204 ? [] : await response.json(), stale, incomplete, warnings, missing };
 }
 
 /**
@@ -150,7 +151,8 @@ function findStrays(uid, { matches, warnings }, options) {
 /**
  * @param {string} uid
  * @param {Options} options
- * @returns {Promise<{study: Dataset | undefined, series: Series[], stale: boolean, incomplete: boolean, doubted: boolean}>}
+ * @returns {Promise<{study: Dataset | undefined, series: Series[], stale: boolean, incomplete: boolean, doubted: boolean,
+ *   resent: boolean, missing: number}>}
  */
 export async function fetchStudy(uid, options) {
   const [studies, series] = await Promise.all([
@@ -161,6 +163,8 @@ export async function fetchStudy(uid, options) {
   const strays = await findStrays(uid, series, options);
   return {
     doubted: series.warnings.includes("patient-in-question"),
+    resent: series.warnings.includes("newer-version-waits"),
+    missing: series.missing,
     study: studies.matches.find((match) => text(match, "0020000D") === uid),
     stale: studies.stale,
     incomplete: series.incomplete,

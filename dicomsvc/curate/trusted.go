@@ -1,0 +1,124 @@
+package curate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+
+	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A trustee serves the resends of the devices that may correct their own studies.
+type trustee struct {
+	service *Service
+	seen    map[string]sighting // by study
+}
+
+// A sighting is the state of a study's questions at the last tick.
+type sighting struct {
+	last    catalog.QCItem
+	count   int
+	isTried bool
+}
+
+func (t *trustee) run(ctx context.Context) {
+	t.service.cfg.Ring.Run(ctx, job.Job{Name: "serve the resends of trusted devices", Owner: job.Leader, Every: resendTick, Step: t.step})
+}
+
+// step judges each resend once, as soon as a tick has passed without a further version.
+func (t *trustee) step(ctx context.Context) error {
+	s := t.service
+	all := s.cfg.Guard.Directory().All
+	if all == nil || !slices.ContainsFunc(all(), func(ae catalog.AE) bool { return ae.CorrectsOwn }) {
+		clear(t.seen)
+		return nil
+	}
+	studies, err := catalog.ResentStudies(ctx, s.catalog)
+	maps.DeleteFunc(t.seen, func(uid string, _ sighting) bool {
+		_, isOpen := slices.BinarySearch(studies, uid)
+		return !isOpen
+	})
+	for _, uid := range studies {
+		items, failed := catalog.Resends(ctx, s.catalog, uid)
+		items = slices.DeleteFunc(items, func(item catalog.QCItem) bool { return item.Kind != catalog.QCDigest })
+		if err = cmp.Or(err, failed); len(items) == 0 || len(items) > resentMax {
+			continue
+		}
+		was, now := t.seen[uid], sighting{last: items[len(items)-1], count: len(items)}
+		if was.last == now.last && was.count == now.count {
+			if !was.isTried {
+				failed = t.try(ctx, Resend{s, s.cfg.Ring.AsSystem(), items})
+			}
+			// A curator gets the question that the catalog refuses to settle.
+			now.isTried = failed == nil || refusesOne(failed) || status.IsNotFound(failed) || errors.Is(failed, status.ErrMalformed)
+			if !now.isTried {
+				err = cmp.Or(err, failed)
+			}
+		}
+		t.seen[uid] = now
+	}
+	return err
+}
+
+// try serves a resend that changes only attributes of a recent study of its sender, and keeps the person.
+func (t *trustee) try(ctx context.Context, r Resend) error {
+	s := t.service
+	pairs, err := r.pairs(ctx)
+	if err != nil {
+		return err
+	}
+	sender, _ := s.cfg.Guard.Directory().Lookup(pairs[0].now.Instance.CallingAE)
+	study, err := s.catalog.Study(ctx, pairs[0].item.StudyInstanceUID)
+	if !sender.CorrectsOwn || err != nil || slices.ContainsFunc(pairs, func(p pair) bool {
+		return p.was == nil || p.isRenamed || p.was.Instance.CallingAE != sender.Title || p.now.Instance.CallingAE != sender.Title ||
+			!p.now.Instance.ReceivedAt.After(p.was.Instance.ReceivedAt) || p.item.At.Sub(study.First) > trustedFor
+	}) {
+		return decisionError(err)
+	}
+	undone, err1 := catalog.UndoneAnswers(ctx, s.catalog.Reader, r.items)
+	verdict, err2 := s.verdict(ctx, study.StudyInstanceUID)
+	if err := cmp.Or(err1, err2); len(undone) > 0 || verdict.Kind != 0 || err != nil {
+		return err
+	}
+	for _, p := range pairs {
+		if isSame, err := t.haveSamePixels(ctx, *p.was, p.now.Located); !isSame {
+			return err
+		}
+	}
+	d, err := r.decision(ctx, AnswerServe, "sent again by "+sender.Title+", which may correct its own studies")
+	if d.isPlain && err == nil {
+		_, err = s.Correct(ctx, r.who, d)
+	}
+	return err
+}
+
+// haveSamePixels compares the bytes from the pixel data on. Without pixel data it reports false,
+// because a device that repeats UIDs may have sent another document.
+func (t *trustee) haveSamePixels(ctx context.Context, versions ...catalog.Located) (bool, error) {
+	var sums [][]byte
+	for _, l := range versions {
+		in := l.Instance
+		if in.PixelOffset == 0 || in.PixelOffset >= in.Size {
+			return false, nil
+		}
+		o, err := t.service.cfg.Source.Open(retrieve.Uncached(ctx), retrieve.NewInstance(l))
+		if err != nil {
+			return false, err
+		}
+		sum := sha256.New()
+		_, err = io.Copy(sum, o.Section(in.PixelOffset, in.Size-in.PixelOffset))
+		if err := cmp.Or(err, o.Close()); err != nil {
+			return false, err
+		}
+		sums = append(sums, sum.Sum(nil))
+	}
+	return bytes.Equal(sums[0], sums[1]), nil
+}

@@ -1,0 +1,120 @@
+package missing
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/job"
+	"osteon/raft/catalog"
+)
+
+// notedMax bounds the UIDs that wait for the ring. They then take about 20 MB.
+const notedMax = 200_000
+
+// Notes holds what senders have announced to this node until the ring has it, so that no sender
+// waits for a quorum. A nil *Notes takes nothing. It is safe for concurrent use.
+type Notes struct {
+	Catalog *catalog.Catalog
+	Ring    *cluster.View
+
+	mu      sync.Mutex
+	waiting []note
+	uids    int // in waiting
+}
+
+// A note without a study lists instances of any studies, in the order of their sending.
+type note struct {
+	study string
+	uids  []string
+}
+
+// BrokeOff notes an instance whose transfer broke off.
+func (n *Notes) BrokeOff(study, uid string) {
+	if dicom.UsableUID(study) && dicom.UsableUID(uid) {
+		n.add(note{study, []string{uid}})
+	}
+}
+
+// Listed notes instances that a sender says it has sent.
+func (n *Notes) Listed(uids []string) { n.add(note{uids: uids}) }
+
+func (n *Notes) add(one note) {
+	if n == nil || !n.Catalog.Reached(catalog.EditionArrivals) {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	isSame := func(other note) bool { return other.study == one.study && slices.Equal(other.uids, one.uids) }
+	if n.uids+len(one.uids) <= notedMax && !slices.ContainsFunc(n.waiting, isSame) {
+		n.waiting, n.uids = append(n.waiting, one), n.uids+len(one.uids)
+	}
+}
+
+// Run passes the notes to the ring until ctx ends.
+func (n *Notes) Run(ctx context.Context) {
+	n.Ring.Run(ctx, job.Job{Name: "note missing images", Every: time.Second, Step: func(ctx context.Context) error {
+		n.mu.Lock()
+		waiting := n.waiting
+		n.mu.Unlock()
+		for _, one := range waiting {
+			if err := n.record(ctx, one); err != nil {
+				return err
+			}
+			n.mu.Lock()
+			n.waiting, n.uids = n.waiting[1:], n.uids-len(one.uids)
+			n.mu.Unlock()
+		}
+		return nil
+	}})
+}
+
+func (n *Notes) record(ctx context.Context, one note) (err error) {
+	notes := []note{one}
+	if one.study == "" {
+		notes, err = byStudy(ctx, n.Catalog.Reader, one.uids)
+	}
+	for _, one := range notes {
+		add := func(l *lack) { l.UIDs = slices.Concat(l.UIDs, one.uids) }
+		// The second round drops the instances that arrived during the first.
+		for range 2 {
+			isErased, failed := n.Catalog.Erased(ctx, one.study)
+			if err = cmp.Or(err, failed); !isErased && err == nil {
+				err = update(ctx, n.Ring.Records(), n.Ring.AsNode(), one.study, add)
+			}
+		}
+	}
+	return err
+}
+
+// byStudy gives each run of missing instances to the study of its neighbours in the list. A run
+// between two studies may belong to either or to a third, so it is left out.
+func byStudy(ctx context.Context, r *catalog.Reader, uids []string) (notes []note, _ error) {
+	var run note
+	end := func(next string) {
+		if run.study = cmp.Or(run.study, next); len(run.uids) > 0 && run.study != "" && run.study == cmp.Or(next, run.study) {
+			if last := len(notes) - 1; last >= 0 && notes[last].study == run.study {
+				notes[last].uids = append(notes[last].uids, run.uids...)
+			} else {
+				notes = append(notes, run)
+			}
+		}
+		run = note{study: next}
+	}
+	for _, uid := range uids {
+		switch study, hasArrived, err := whereIs(ctx, r, uid); {
+		case err != nil:
+			return nil, err
+		case !hasArrived && dicom.UsableUID(uid):
+			run.uids = append(run.uids, uid)
+		case study != "":
+			end(study)
+		}
+	}
+	end("")
+	return notes, nil
+}
