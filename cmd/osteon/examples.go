@@ -298,6 +298,13 @@ var examples = map[string][]example{
 	"route remove": {
 		{"Remove a route at the end of a project.", "osteon route remove ct-ai"},
 	},
+	"rule add": {
+		{"Replace the issuer that a scanner writes.", "osteon rule add ct1-issuer --from CT1 --set IssuerOfPatientID=NORTH"},
+		{"See what a rule would refuse.", `osteon rule add no-edu --from CT1 --when 'patient_id.contains("EDU")' --refuse --dry-run`},
+	},
+	"rule list":   {{"List the rules, and the studies for which they failed.", "osteon rule list"}},
+	"rule remove": {{"Stop a rule.", "osteon rule remove ct1-issuer"}},
+	"rule test":   {{"Try a saved rule on the studies of one day.", "osteon rule test ct1-issuer --date 20260331"}},
 	"route test": {
 		{"Try a condition before you save it.", `osteon route test --when '"CT" in modalities'`},
 		{"See why a study did or did not match.", "osteon route test ct-ai --study 1.2.840.113619.2.55.3.1"},

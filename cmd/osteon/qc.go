@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/curate"
 	"osteon/node/admin"
 )
@@ -161,6 +162,6 @@ func (c qcDiscardCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 		return err
 	}
 	return g.print(q, func(w io.Writer) {
-		fmt.Fprintf(w, "%s: discarded; its space is freed when the pack is resealed\n", q.ID)
+		fmt.Fprintf(w, "%s: discarded %s; the space is freed when the pack is resealed\n", q.ID, term.NumberOf(max(1, q.Versions), "version", "versions"))
 	})
 }

@@ -20,12 +20,13 @@ type correctionFilter struct {
 	User   string `kind:"id" help:"Only corrections made by this user or token, as the history names it." placeholder:"NAME"`
 	Table  string `kind:"id" help:"Only merges from the ID tables of the migration from this archive." placeholder:"AE"`
 	Batch  string `kind:"id" help:"Only the decisions of this bulk answer." placeholder:"NAME"`
+	Rule   string `kind:"id" help:"Only the corrections that this device rule has made." placeholder:"NAME"`
 	Since  string `kind:"id" help:"Only corrections since a period ago (1h, 7d), a day (2026-03-31) or a time (RFC 3339)." placeholder:"WHEN"`
 	Until  string `kind:"id" help:"Only corrections before this time, written as for --since." placeholder:"WHEN"`
 }
 
 func (c correctionFilter) selection() (f curate.Selection, err error) {
-	f = curate.Selection{Sender: c.Sender, User: c.User, Table: c.Table, Batch: c.Batch}
+	f = curate.Selection{Sender: c.Sender, User: c.User, Table: c.Table, Batch: c.Batch, Rule: c.Rule}
 	if c.Since != "" {
 		if f.Since, err = inquiry.ParseTime(c.Since, time.Now()); err != nil {
 			return f, fmt.Errorf("%w: --since: %w", term.ErrUsage, err)

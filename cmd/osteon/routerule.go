@@ -23,6 +23,7 @@ type routeRuleCmds struct {
 type routeFlags struct {
 	Name              string  `arg:"" help:"Name of the route, such as chest-ai."`
 	When              *string `help:"Condition in CEL, such as '\"CT\" in modalities'. osteon route test --study UID shows the fields." placeholder:"CONDITION"`
+	Only              *string `help:"Send only the series and SOP classes that meet this condition, such as '\"SR\" in modalities'. An empty one sends whole studies." placeholder:"CONDITION"`
 	To                *string `help:"Title of the registered AE or DICOMweb server that gets the studies." placeholder:"AE" xor:"to"`
 	Webhook           *string `help:"Announce the studies to this URL. Allow its host first, with osteon route host allow." placeholder:"URL" xor:"to"`
 	Deidentify        bool    `help:"De-identify with the basic profile."`
@@ -31,7 +32,7 @@ type routeFlags struct {
 }
 
 func (f routeFlags) request() (route.Request, error) {
-	r := route.Request{Name: f.Name, When: f.When, To: f.To, Webhook: f.Webhook}
+	r := route.Request{Name: f.Name, When: f.When, To: f.To, Webhook: f.Webhook, Only: f.Only}
 	profile, err := chosenProfile(f.Deidentify, f.DeidentifyProfile)
 	if err != nil {
 		return r, err
@@ -111,6 +112,9 @@ func printRoutes(w io.Writer, list ...route.Status) {
 	t := newTable(w, "NAME", "STATE", "TO", "DE-IDENTIFIED", "MATCHED", "WHEN")
 	for _, s := range list {
 		state := map[bool]string{true: "on", false: "off"}[s.On]
+		if s.Only != "" {
+			s.When += "; only " + s.Only
+		}
 		t.row(s.Name, state, cmp.Or(s.To, s.Webhook), cmp.Or(s.Profile, "no"), s.Matched, strings.Join(strings.Fields(s.When), " "))
 	}
 	t.flush()

@@ -61,6 +61,9 @@ func (s shift) files(study, first, last int, who string, more ...any) (paths []s
 			switch tag := pair[0].(dicom.Tag); value := pair[1].(type) {
 			case string:
 				d.SetStrings(tag, value)
+			case dicom.Element:
+				value.Tag = tag
+				d.Set(value)
 			case []byte:
 				d.Set(dicom.Element{Tag: tag, VR: dicom.OW, Value: value})
 			case []*dicom.Dataset:
@@ -181,6 +184,45 @@ func TestDCMTKSendsACorrectedStudyAgain(t *testing.T) {
 	s.send(1, 300, annRoe, right...) // the technician takes the change back
 	s.resolve("serve")
 	s.wantEverywhere(study, 300, dicom.Laterality, "R")
+	s.send(1, 300, annRoe, dicom.Laterality, "L", dicom.StudyDescription, "KNEE L", dicom.AccessionNumber, "NEW")
+	s.awaitQuestions(1)
+}
+
+func TestDCMTKSendsMoreImagesAgainThanStudiesMayBeDeleted(t *testing.T) {
+	s := newShift(t, "")
+	study := s.send(1, 1100, annRoe, dicom.Laterality, "R")
+	s.send(1, 1100, annRoe, dicom.Laterality, "L", dicom.PixelData, make([]byte, 98))
+	id := s.awaitQuestions(1)[0].ID
+	s.says("qc show "+id, "PixelData")
+	s.says("qc discard "+id, "discarded 1100 versions")
+	s.awaitQuestions(0)
+	s.wantEverywhere(study, 1100, dicom.Laterality, "R")
+}
+
+func TestDCMTKTakesAnotherPersonBack(t *testing.T) {
+	s := newShift(t, "")
+	s.send(1, 2, annRoe)
+	s.send(1, 2, bobPoe)
+	s.resolve("serve")
+	s.send(1, 2, annRoe)
+	s.refuses("qc|resolve|"+s.awaitQuestions(1)[0].ID+"|serve|--reason|x", "former patient")
+}
+
+func TestDCMTKGroupsTheOrderOfAStranger(t *testing.T) {
+	s := newShift(t, "")
+	s.order("ANN", 2)
+	requests := []*dicom.Dataset{dicom.ItemWith(dicom.AccessionNumber, "BOB"), dicom.ItemWith(dicom.AccessionNumber, "ANN")}
+	study := s.send(1, 1, bobPoe, dicom.AccessionNumber, "BOB", dicom.RequestAttributesSequence, requests)
+	s.awaitText("qc list --kind order", study, true)
+	s.does("study move " + study + " --patient B2^^^N --reason checked")
+	s.awaitText("study list --accession ANN", study, false)
+
+	// An item may name its order by the UID alone.
+	s.order("G4", 4)
+	requests = []*dicom.Dataset{dicom.ItemWith(dicom.StudyInstanceUID, examOf(t, 4, annRoe).study)}
+	grouped := s.send(3, 1, annRoe, dicom.AccessionNumber, "G3", dicom.RequestAttributesSequence, requests)
+	s.report("G4")
+	s.awaitReports(grouped, 1)
 }
 
 func TestDCMTKSendsOneImageOfASeriesAgain(t *testing.T) {
@@ -347,7 +389,7 @@ func TestDCMTKScansTwoOrdersAsOneStudy(t *testing.T) {
 		t.Errorf("FHIR answers %s", got)
 	}
 	s.rest("G3")
-	s.does("study reject " + study + " --reason wrong-worklist-entry")
+	s.does("study reject " + study + " --for worklist")
 	s.rest("G1", "G2", "G3")
 }
 

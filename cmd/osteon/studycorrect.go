@@ -38,18 +38,21 @@ func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 type studyCorrectCmd struct {
 	UID    string            `arg:"" help:"Study Instance UID."`
 	Series string            `help:"Correct this series instead of the study." placeholder:"UID"`
+	Image  string            `name:"instance" help:"With --series: correct ImageLaterality or ViewPosition of this image only." placeholder:"UID"`
 	Set    map[string]string `help:"Attribute and its new value, such as AccessionNumber=A17. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
 	Order  string            `help:"Attach the study to the order with this accession number. The order also supplies a missing referrer and description." placeholder:"NUMBER" kind:"id"`
 	correctionFlags
 }
 
 func (c studyCorrectCmd) Run(ctx context.Context, g *Globals) error {
-	req := admin.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set, Order: c.Order}
+	req := admin.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set, Order: c.Order, Instance: c.Image}
 	if len(c.Set) == 0 && c.Order == "" {
 		return fmt.Errorf("%w: name an attribute with --set KEYWORD=VALUE, or an order with --order", term.ErrUsage)
 	}
 	if c.Series != "" {
 		req.Kind = "series correct"
+	} else if c.Image != "" {
+		return fmt.Errorf("%w: name the series of the image with --series", term.ErrUsage)
 	}
 	return g.correct(ctx, req, c.correctionFlags)
 }

@@ -32,7 +32,7 @@ type UndoFailure struct {
 	Why    string `json:"why"`
 }
 
-var errSelectsAll = badRequest{errors.New("select the corrections by batch, sender, user, table or time")}
+var errSelectsAll = badRequest{errors.New("select the corrections by batch, rule, sender, user, table or time")}
 
 // An UndoList holds the selected corrections and patient links that are in force, newest first.
 type UndoList struct {
@@ -59,7 +59,7 @@ func (s *Service) inForce(ctx context.Context, p catalog.Principal, f Selection)
 }
 
 func (s *Service) linksInForce(ctx context.Context, p catalog.Principal, f Selection) ([]identity.MadeLink, error) {
-	if s.cfg.Identities == nil || f.Table != "" {
+	if s.cfg.Identities == nil || f.Table != "" || f.Rule != "" {
 		return nil, nil
 	}
 	return s.cfg.Identities.LinksMade(ctx, p, f.matchesLink)

@@ -24,7 +24,7 @@ type Decision struct {
 	Values map[string]string
 	// New allows a patient or study to move to that is not there yet.
 	New bool
-	// Instance narrows a MoveSeries to the image with this SOP Instance UID.
+	// Instance narrows a MoveSeries or a CorrectSeries to the image with this SOP Instance UID.
 	Instance string
 	// Alike makes a MoveStudy also move the other studies under its ID that have the same description, as
 	// far as the principal may curate them. They are undone together.
@@ -200,7 +200,7 @@ func (s *Service) complete(ctx context.Context, d *Decision) (err error) {
 	if d.Values, err = cleanValues(d.Values, s.cfg.Now()); err != nil {
 		return err
 	}
-	if d.Image = false; d.Instance != "" {
+	if d.Image = false; d.Instance != "" && d.Kind != catalog.CorrectSeries {
 		if err := (imageMover{s}).complete(ctx, d); err != nil {
 			return err
 		}
@@ -211,7 +211,7 @@ func (s *Service) complete(ctx context.Context, d *Decision) (err error) {
 	case catalog.CorrectStudy:
 		d.Attributes, err = valuesOf(catalog.LevelStudy, d.Values)
 	case catalog.CorrectSeries:
-		d.Attributes, err = valuesOf(catalog.LevelSeries, d.Values)
+		d.Attributes, err = seriesValues(ctx, s, d)
 	case catalog.MergePatient:
 		var from []byte
 		if _, from, err = s.catalog.Patient(ctx, d.Patient); err == nil {

@@ -21,6 +21,8 @@ type Selection struct {
 	Table string `json:"table,omitempty"`
 	// Batch is the name of the bulk answer that made them.
 	Batch string `json:"batch,omitempty"`
+	// Rule is the name of the device's rule that made them.
+	Rule string `json:"rule,omitempty"`
 	// Since is included and Until is not.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
@@ -33,6 +35,7 @@ func (f Selection) matches(r *catalog.CorrectionRecord) bool {
 	return (f.Sender == "" || isFromSender(r, parse.Trim(f.Sender))) &&
 		(f.User == "" || r.By.Kind != catalog.PrincipalSystem && r.By.Name == parse.Trim(f.User)) &&
 		(f.Table == "" || r.Ahead && r.Why == TableReason(parse.Trim(f.Table))) &&
+		(f.Rule == "" || r.IsAutomatic() && strings.EqualFold(r.Why, catalog.RuleReason+parse.Trim(f.Rule))) &&
 		f.includesBatch(identity.BatchOf(r.Why)) && f.includes(r.At)
 }
 

@@ -1,6 +1,7 @@
 package curate
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -130,6 +131,10 @@ func (m imageMover) copyOf(image catalog.Shown, seriesUID, uid string) (*retriev
 		return nil, err
 	}
 	series.SetStrings(dicom.SeriesInstanceUID, seriesUID)
+	if each := series.Get(dicom.EditsTag); each != nil { // some name the image by its former UID
+		each.Value = bytes.ReplaceAll(each.Value, []byte(`"`+image.SOPInstanceUID+`"}`), []byte(`"`+uid+`"}`))
+		each.Value = append(each.Value, "\n"[:len(each.Value)%2]...)
+	}
 	change.At = m.service.cfg.Now()
 	change.SeriesAttributes, err = series.Encode(nil, dicom.ExplicitVRLittleEndian)
 	image.Amendment, image.SOPInstanceUID = &change, uid

@@ -142,6 +142,13 @@ func (r Resend) Differences(ctx context.Context) (list []Difference, _ error) {
 	for _, keyword := range keywords {
 		list = append(list, rows[keyword]...)
 	}
+	// Headers show only the length of the pixel data. The first image stands for all.
+	if first := pairs[0]; err == nil && first.was != nil && rows["PixelData"] == nil && hasPixels(first.was.Instance) {
+		var isSame bool
+		if isSame, err = haveSamePixels(ctx, r.service, *first.was, first.now.Located); !isSame {
+			list = append(list, Difference{"PixelData", "(the first image's bytes)", "(other bytes)"})
+		}
+	}
 	return list, err
 }
 
@@ -185,7 +192,10 @@ func (r Resend) decision(ctx context.Context, answer Answer, why string) (d Deci
 	}
 	d.Correction = all[0]
 	d.Study, d.Why = pairs[0].now.StudyInstanceUID, why
-	if answer == AnswerServe && d.QC == catalog.QCDigest {
+	changesStudy := slices.ContainsFunc(pairs, func(p pair) bool {
+		return p.was != nil && p.was.Instance.StudyInstanceUID != p.item.StudyInstanceUID
+	})
+	if answer == AnswerServe && !changesStudy {
 		err = (&revision{Resend: r, pairs: pairs}).addTo(ctx, &d)
 	}
 	d.with = append(d.with, all[1:]...)

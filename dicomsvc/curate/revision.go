@@ -103,6 +103,9 @@ func (v *revision) read(ctx context.Context) error {
 			v.patient.note(catalog.LevelPatient, was.Patient, now.Patient)
 			v.study.note(catalog.LevelStudy, was.Study, now.Study)
 		}
+		if was.SeriesInstanceUID != now.SeriesInstanceUID { // a new series describes itself
+			return nil
+		}
 		series := cmp.Or(v.series[now.SeriesInstanceUID], &change{shownIn: p.now.StudyInstanceUID})
 		series.isAmended = p.now.Amendment != nil && len(p.now.Amendment.SeriesAttributes) > 0
 		series.note(catalog.LevelSeries, was.Series, now.Series)
@@ -186,8 +189,12 @@ func (v *revision) noteKept(ctx context.Context, series string, c *change) error
 func (v *revision) addMove(ctx context.Context, d *Decision) error {
 	s, uid := v.service, v.items[0].StudyInstanceUID
 	stray := slices.IndexFunc(v.pairs, func(p pair) bool { return p.isRenamed && !p.isOutdated && p.now.Whose.Stray })
-	if stray < 0 && len(v.patient.agreed()) == 0 {
+	if len(v.named) == 0 {
 		return nil
+	} else if stray < 0 {
+		if err := v.refuseFormerPatient(ctx, uid); err != nil || len(v.patient.agreed()) == 0 {
+			return err
+		}
 	}
 	study, err1 := s.catalog.Study(ctx, uid)
 	verdict, err2 := s.verdict(ctx, uid)
@@ -214,6 +221,24 @@ func (v *revision) addMove(ctx context.Context, d *Decision) error {
 			"Quality control asks about these images next.")
 	}
 	return err
+}
+
+// refuseFormerPatient refuses versions that name the patient whom an earlier decision took the study from.
+// They would be served under the wrong name.
+func (v *revision) refuseFormerPatient(ctx context.Context, uid string) error {
+	c := v.service.catalog
+	i := slices.IndexFunc(v.pairs, func(p pair) bool {
+		return p.was != nil && !p.isRenamed && p.now.Instance.PatientKey.ID != "" && !catalog.SameID(p.now.Instance.PatientKey, p.was.Instance.PatientKey)
+	})
+	if i < 0 {
+		return nil
+	}
+	study, err1 := c.Study(ctx, uid)
+	named, err2 := c.Survivor(ctx, v.pairs[i].now.Instance.PatientKey)
+	if err := cmp.Or(err1, err2); err != nil || catalog.SameID(named, study.PatientKey) {
+		return err
+	}
+	return fmt.Errorf("%w: these images name the study's former patient; if that is right, undo the earlier answer or move the study first", status.ErrConflict)
 }
 
 // isWhollyOf reports whether all images of a study are replaced, and the ID of their person is not

@@ -89,27 +89,34 @@ func (t *trustee) try(ctx context.Context, r Resend) error {
 		return err
 	}
 	for _, p := range pairs {
-		if isSame, err := t.haveSamePixels(ctx, *p.was, p.now.Located); !isSame {
+		if isSame, err := haveSamePixels(ctx, s, *p.was, p.now.Located); !isSame {
 			return err
 		}
 	}
-	d, err := r.decision(ctx, AnswerServe, "sent again by "+sender.Title+", which may correct its own studies")
+	d, err := r.decision(ctx, AnswerServe, catalog.ResendReason+sender.Title+", which may correct its own studies")
+	if err == nil && (d.move != nil || slices.ContainsFunc(d.with, func(c catalog.Correction) bool { return c.Kind == catalog.CorrectStudy })) {
+		var first catalog.Instance // a device that only added to a study does not speak for it
+		first, err = catalog.FirstArrival(ctx, s.catalog.Reader, study.StudyInstanceUID)
+		d.isPlain = d.isPlain && first.CallingAE == sender.Title
+	}
 	if d.isPlain && err == nil {
 		_, err = s.Correct(ctx, r.who, d)
 	}
 	return err
 }
 
+func hasPixels(in catalog.Instance) bool { return in.PixelOffset > 0 && in.PixelOffset < in.Size }
+
 // haveSamePixels compares the bytes from the pixel data on. Without pixel data it reports false,
 // because a device that repeats UIDs may have sent another document.
-func (t *trustee) haveSamePixels(ctx context.Context, versions ...catalog.Located) (bool, error) {
+func haveSamePixels(ctx context.Context, s *Service, versions ...catalog.Located) (bool, error) {
 	var sums [][]byte
 	for _, l := range versions {
 		in := l.Instance
-		if in.PixelOffset == 0 || in.PixelOffset >= in.Size {
+		if !hasPixels(in) {
 			return false, nil
 		}
-		o, err := t.service.cfg.Source.Open(retrieve.Uncached(ctx), retrieve.NewInstance(l))
+		o, err := s.cfg.Source.Open(retrieve.Uncached(ctx), retrieve.NewInstance(l))
 		if err != nil {
 			return false, err
 		}

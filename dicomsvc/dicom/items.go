@@ -31,9 +31,9 @@ func SetItems(d *Dataset, tag Tag, items ...*Dataset) {
 	d.Set(Element{Tag: tag, VR: SQ, Items: items})
 }
 
-// NameCharset sets Specific Character Set to charset, unless d has one or charset is empty.
+// NameCharset sets Specific Character Set to charset, unless d names one or charset is empty.
 func NameCharset(d *Dataset, charset string) {
-	if charset != "" && d.Get(SpecificCharacterSet) == nil {
+	if own := d.Get(SpecificCharacterSet); charset != "" && (own == nil || trimString(string(own.Value)) == "") {
 		d.Set(Element{Tag: SpecificCharacterSet, VR: CS, Value: []byte(charset)})
 	}
 }

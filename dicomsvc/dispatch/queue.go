@@ -75,7 +75,7 @@ type invalid struct{ error }
 
 func (invalid) Is(target error) bool { return target == status.ErrMalformed }
 
-// Config is what New needs. All fields but Skip, Web, Local and Backlog are required.
+// Config is what New needs. All fields but Skip, Select, Web, Local and Backlog are required.
 type Config struct {
 	Catalog   *catalog.Catalog
 	Ring      *cluster.View
@@ -91,8 +91,10 @@ type Config struct {
 	Web *webclient.Pool
 	// Skip reports whether routes must leave out an instance, such as a result that came back.
 	Skip func(*retrieve.Instance) bool
-	Now  func() time.Time
-	Log  *slog.Logger
+	// Select returns those instances of a study that a route sends.
+	Select func(ctx context.Context, route string, all []*retrieve.Instance) ([]*retrieve.Instance, error)
+	Now    func() time.Time
+	Log    *slog.Logger
 	// Local keeps the sends that users ask for without a quorum. Backlog knows the studies that
 	// have arrived since the quorum was lost.
 	Local   *local.DB

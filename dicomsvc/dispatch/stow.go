@@ -74,9 +74,13 @@ func (q *Queue) post(ctx context.Context, web *webclient.Client, s exchange.Ship
 	if !s.IsDeidentified {
 		to = query.AddresseeOf(q.cfg.Queries, s.To)
 	}
+	rules := query.RulerOf(q.cfg.Queries, s.To)
 	for _, in := range list {
 		var o *retrieve.Object
 		addressed, err := to.For(ctx, in)
+		if err == nil {
+			addressed, err = rules.For(ctx, addressed)
+		}
 		if err == nil {
 			o, err = q.cfg.Retrieval.Open(ctx, q.cfg.Ring.AsSystem(), addressed)
 		}

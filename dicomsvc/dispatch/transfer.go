@@ -118,10 +118,17 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 			return study, nil, queue.Fail(queue.Refused, err)
 		}
 		if shown++; r.Route == "" || t.routable(in) {
-			revision := in.Revision()
-			sum.Write(revision[:])
 			all = append(all, in)
 		}
+	}
+	if r.Route != "" && t.cfg.Select != nil {
+		if all, err = t.cfg.Select(ctx, r.Route, all); err != nil {
+			return study, nil, queue.Fail(queue.Refused, err)
+		}
+	}
+	for _, in := range all {
+		revision := in.Revision()
+		sum.Write(revision[:])
 	}
 	if study, err = t.study(ctx, r.Study); err != nil {
 		return study, nil, queue.Fail(queue.Refused, err)

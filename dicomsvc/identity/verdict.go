@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"osteon/dicomsvc/dicom"
@@ -150,20 +151,43 @@ type Orders func(ctx context.Context, r *catalog.Reader, study string) (byUID, n
 // for its own patient vouches for a study that only says too little. If no entry has the UID, those
 // that the study names take their place. A number can be mistyped, so they vouch for nothing.
 func (s *Service) judgeByOrder(ctx context.Context, r *catalog.Reader, v *Verdict) error {
-	c, doubted := v.Claim, *v
-	if c.Moved() || s.cfg.Orders == nil {
+	if v.Claim.Moved() || s.cfg.Orders == nil {
 		return nil
 	}
-	if c.Doubt.Kind == catalog.QCOrder { // the doubt outlives the entry
-		doubted = Verdict{Claim: c, Kind: catalog.QCOrder}
+	entries, named, err := s.cfg.Orders(ctx, r, v.Claim.Doubt.Study)
+	var refs catalog.OrderRefs
+	if len(named) > 0 && err == nil {
+		refs, err = catalog.OrderRefsOf(ctx, r, v.Claim.Doubt.Study)
 	}
-	entries, others, err := s.cfg.Orders(ctx, r, c.Doubt.Study)
 	if err != nil {
 		return err
 	}
+	byNumber := map[string][]*dicom.Dataset{}
+	for _, entry := range named {
+		number := entry.String(dicom.AccessionNumber)
+		byNumber[number] = append(byNumber[number], entry)
+	}
 	mayVouch := len(entries) > 0
 	if !mayVouch {
-		entries = others
+		entries = byNumber[refs.Own.Number]
+	}
+	delete(byNumber, refs.Own.Number)
+	if len(entries) > 0 || len(byNumber) == 0 {
+		err = s.judgeByEntries(ctx, r, v, entries, mayVouch)
+	}
+	// Each further order of a grouped study must be for its patient too.
+	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
+		if v.Kind != catalog.QCOrder && err == nil {
+			err = s.judgeByEntries(ctx, r, v, byNumber[number], false)
+		}
+	}
+	return err
+}
+
+func (s *Service) judgeByEntries(ctx context.Context, r *catalog.Reader, v *Verdict, entries []*dicom.Dataset, mayVouch bool) error {
+	c, doubted := v.Claim, *v
+	if c.Doubt.Kind == catalog.QCOrder { // the doubt outlives the entry
+		doubted = Verdict{Claim: c, Kind: catalog.QCOrder}
 	}
 	for _, entry := range entries {
 		named := catalog.PatientKey{ID: entry.String(dicom.PatientID), Issuer: entry.String(dicom.IssuerOfPatientID)}

@@ -131,7 +131,7 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 		s.stats.Stores.Observe(s.cfg.Now().Sub(began))
 	}
 	c.Study = cmp.Or(result.filedIn, result.StudyInstanceUID)
-	if errors.Is(err, status.ErrBrokeOff) && !req.annotation {
+	if errors.Is(err, status.ErrBrokeOff) && !req.annotation && s.cfg.Finder.Reach(req.Principal, act).All() {
 		s.cfg.Missing.BrokeOff(cmp.Or(c.Study, req.LastStudy), result.SOPInstanceUID)
 	}
 	c.End(ctx, err)
@@ -205,6 +205,9 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 		return s.putRefiled(ctx, req, refile, in, result, patient)
 	}
 	if err != nil {
+		if uid := scanner.Partial().String(dicom.StudyInstanceUID); in.readErr != nil && dicom.UsableUID(uid) {
+			result.StudyInstanceUID = uid
+		}
 		return result, in.explain(err)
 	}
 	in.spill = nil

@@ -39,6 +39,12 @@ var (
 // FileFetchedWith makes Put offer the object of each C-STORE to c, before the Refiler sees it.
 func (s *Service) FileFetchedWith(c FetchClaim) { s.fetches.Store(&c) }
 
+// A Screen returns an error to refuse the object of a C-STORE. It must not change the header.
+type Screen func(ctx context.Context, req PutRequest, header *dicom.Dataset) error
+
+// ScreenWith makes Put show each object of a C-STORE to f first.
+func (s *Service) ScreenWith(f Screen) { s.screen.Store(&f) }
+
 // errClaimed stops the scanner when the Refiler has claimed an object with a long header.
 var errClaimed = errors.New("the object is filed elsewhere")
 
@@ -46,6 +52,11 @@ var errClaimed = errors.New("the object is filed elsewhere")
 func (s *Service) claim(ctx context.Context, req PutRequest, header *dicom.Dataset) (Refile, error) {
 	if req.refiled || req.annotation || req.OwnNote || req.Vouched {
 		return nil, nil
+	}
+	if f := s.screen.Load(); f != nil && !req.fetched && req.Principal.Door == access.DoorDIMSE {
+		if err := (*f)(ctx, req, header); err != nil {
+			return nil, err
+		}
 	}
 	if c := s.fetches.Load(); c != nil && !req.fetched && req.Principal.Door == access.DoorDIMSE {
 		refile, err := (*c)(ctx, req, header)

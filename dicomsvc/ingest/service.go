@@ -54,6 +54,7 @@ type Service struct {
 	poison  poison
 	refiler atomic.Pointer[Refiler]
 	fetches atomic.Pointer[FetchClaim]
+	screen  atomic.Pointer[Screen]
 }
 
 // New returns a Service. The backlog must have been replayed before the first Put.

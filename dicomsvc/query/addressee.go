@@ -241,3 +241,26 @@ func (f *Finder) MayLeaveAs(ctx context.Context, patient, to catalog.PatientKey)
 	linked, err := f.identities.Linked(ctx, patient)
 	return slices.Contains(linked, to), err
 }
+
+// A Ruler returns an instance as the rules for one receiver have it leave, or an error if it must not.
+// It is safe for concurrent use.
+type Ruler func(context.Context, *retrieve.Instance) (*retrieve.Instance, error)
+
+// RuleWith makes RulerOf ask f.
+func RuleWith(s *Service, f func(title string) Ruler) { s.finder.rulers.Store(&f) }
+
+// RulerOf returns the Ruler for one request of the device with an AE title.
+func RulerOf(s *Service, title string) Ruler {
+	if f := s.finder.rulers.Load(); f != nil {
+		return (*f)(title)
+	}
+	return nil
+}
+
+// For applies r, which may be nil.
+func (r Ruler) For(ctx context.Context, in *retrieve.Instance) (*retrieve.Instance, error) {
+	if r == nil {
+		return in, nil
+	}
+	return r(ctx, in)
+}

@@ -18,6 +18,8 @@ import (
 // A Finder lists instances as a principal sees them, but it asks for no permission and writes no
 // audit record. It serves the Service and the archive's own workers. It is safe for concurrent use.
 type Finder struct {
+	rulers atomic.Pointer[func(title string) Ruler]
+
 	guard      *access.Guard
 	backlog    *backlog.Queue
 	source     *retrieve.Source

@@ -51,3 +51,11 @@ func WithCharset(s *Service, in *Instance) *Instance {
 	out.correction, correction.Change = &correction, &change
 	return &out
 }
+
+// WithEdits returns a copy of an instance that is served with the edits of its receiver's rules.
+func WithEdits(src *Source, in *Instance, edits []dicom.Edit) *Instance {
+	correction, change := src.correctionOf(in)
+	out := *in
+	out.correction, correction.Change, correction.Rules = &correction, &change, &edits
+	return &out
+}

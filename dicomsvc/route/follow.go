@@ -18,9 +18,12 @@ import (
 // Run applies the rules to the studies that become stable, until ctx ends. One node of the ring
 // does the work at a time.
 func (s *Service) Run(ctx context.Context) {
-	const name, reading = "apply routes", "read the rules"
+	const name, reading, correcting = "apply routes", "read the rules", "the rules for devices"
 	jobs, followers := s.cfg.Ring.Jobs(), map[string]*follower{}
 	step := func(ctx context.Context) error {
+		if s.devices != nil { // first, so that routes see and send the corrected values
+			jobs.Try(ctx, job.Part(name, correcting), func() error { return s.devices.follow(ctx) })
+		}
 		rules, err := s.rules(ctx)
 		jobs.Report(ctx, job.Part(name, reading), err) // a backoff would delay the readable rules
 		before, studies := followers, map[uint64]*study{}
@@ -35,7 +38,7 @@ func (s *Service) Run(ctx context.Context) {
 			followers[r.Name] = f
 			jobs.Try(ctx, job.Part(name, r.Name), func() error { return f.tick(ctx, studies) })
 		}
-		jobs.KeepParts(name, slices.AppendSeq([]string{reading}, maps.Keys(followers)))
+		jobs.KeepParts(name, slices.AppendSeq([]string{reading, correcting}, maps.Keys(followers)))
 		return nil
 	}
 	s.cfg.Ring.Run(ctx, append(s.cfg.Ring.Records().Upkeep(), job.Job{Name: name, Owner: job.OneNode("routes"), Every: tick, Step: step})...)

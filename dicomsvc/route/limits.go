@@ -12,6 +12,14 @@ const (
 	TestDefault = 200
 	TestMax     = 10_000
 
+	// editsMax and editBytesMax keep the edits of a rule within one correction.
+	editsMax     = 32
+	editBytesMax = 4 << 10
+	// seenMax bounds the series that are remembered so that their header is read only once.
+	seenMax = 10_000
+	// unreadableFor is how long a series that cannot be read holds up the rules for later ones.
+	unreadableFor = time.Minute
+
 	nameBytesMax = 64
 	urlBytesMax  = 2048
 

@@ -27,6 +27,8 @@ type Request struct {
 	To      *string `json:"to,omitempty"`
 	Webhook *string `json:"webhook,omitempty"`
 	Profile *string `json:"profile,omitempty"`
+	// Only is emptied to send whole studies again.
+	Only *string `json:"only,omitempty"`
 	// On turns the rule on or off. A new rule is on by default.
 	On *bool `json:"on,omitempty"`
 	// Match gives the condition without CEL, in place of When.
@@ -84,20 +86,29 @@ func (s *Service) status(ctx context.Context, r Rule) (Status, error) {
 		return Status{}, err
 	}
 	st := Status{Rule: r, On: cursor.base != 0, Since: cursor.At, Matched: cursor.Matched, LastMatch: cursor.Last}
-	for f, err := range s.records(ctx, shelfFault+r.Name+" ") {
-		if err != nil {
-			return Status{}, err
-		}
-		st.Failed++
-		st.Faults = append(st.Faults[max(0, len(st.Faults)+1-faultsShown):], Fault{Study: f.Study, At: f.At, Why: f.Why})
+	if st.Failed, st.Faults, err = s.faults(ctx, r.Name); err != nil {
+		return Status{}, err
 	}
-	slices.Reverse(st.Faults)
 	st.Match = matchOf(r.When)
 	st.Mistake, err = s.mistakeIn(ctx, r.When)
 	return st, err
 }
 
-// Failing returns the number of faults of each rule that has some. It serves health checks.
+// faults counts the faults of a rule, and returns the latest.
+func (s *Service) faults(ctx context.Context, name string) (n int, latest []Fault, _ error) {
+	for f, err := range s.records(ctx, shelfFault+name+" ") {
+		if err != nil {
+			return 0, nil, err
+		}
+		n++
+		latest = append(latest[max(0, len(latest)+1-faultsShown):], Fault{Study: f.Study, At: f.At, Why: f.Why})
+	}
+	slices.Reverse(latest)
+	return n, latest, nil
+}
+
+// Failing returns the number of faults of each rule that has some. It serves health checks. The name
+// of a device's rule follows DevicePrefix.
 func (s *Service) Failing(ctx context.Context) (map[string]int, error) {
 	failing := map[string]int{}
 	for f, err := range s.records(ctx, shelfFault) {
@@ -193,7 +204,7 @@ func (req Request) applyTo(r Rule) Rule {
 	} else if req.Webhook != nil && *req.Webhook != "" {
 		r.To = ""
 	}
-	for field, value := range map[*string]*string{&r.When: req.When, &r.To: req.To, &r.Webhook: req.Webhook, &r.Profile: req.Profile} {
+	for field, value := range map[*string]*string{&r.When: req.When, &r.To: req.To, &r.Webhook: req.Webhook, &r.Profile: req.Profile, &r.Only: req.Only} {
 		if value != nil {
 			*field = strings.TrimSpace(*value)
 		}
@@ -219,6 +230,11 @@ func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, r
 	}
 	if r.When != old.When {
 		if err := s.refuseMistake(ctx, r.When); err != nil {
+			return Status{}, err
+		}
+	}
+	if r.Only != old.Only && r.Only != "" {
+		if err := cmp.Or(s.requireEdition(), s.refuseMistake(ctx, r.Only)); err != nil {
 			return Status{}, err
 		}
 	}

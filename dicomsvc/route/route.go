@@ -12,6 +12,9 @@
 //	c RULE       the cursor
 //	m TIME       a mark: what a study held when a rule last queued it
 //	f RULE TIME  a fault: the condition could not be evaluated for a study
+//
+// A DeviceRule changes or refuses what one device sends or receives. These rules share the cursor ":",
+// and RULE is a colon and the name in their faults.
 package route
 
 import (
@@ -47,6 +50,8 @@ type Config struct {
 // A Service keeps the rules and applies them. It is safe for concurrent use.
 type Service struct {
 	cfg Config
+
+	devices *Devices // nil until NewDevices
 
 	changing sync.Mutex // held over a whole change of a rule, including its proposal
 }

@@ -25,6 +25,8 @@ type Rule struct {
 	Profile string `json:"profile,omitempty"`
 	// Webhook is the URL to which studies are announced.
 	Webhook string `json:"webhook,omitempty"`
+	// Only is a condition on each series and SOP class of a study. Without it, all instances are sent.
+	Only string `json:"only,omitempty"`
 
 	Changed   time.Time `json:"changed"`
 	ChangedBy string    `json:"changed_by,omitempty"`
@@ -67,6 +69,9 @@ func (r Rule) validate() error {
 		return invalid("the webhook's URL is longer than %d bytes", urlBytesMax)
 	}
 	_, err := compile(r.When)
+	if err == nil && r.Only != "" {
+		_, err = compile(r.Only)
+	}
 	return err
 }
 

@@ -105,7 +105,7 @@ func (s *Service) readStudy(ctx context.Context, uid string) (*study, error) {
 		if st.fields == nil {
 			st.patient, st.fields = m.PatientKey, studyFields(m, st.all().newest)
 		}
-		values.addSeries(m.Attributes)
+		addSeries(values.add, m.Attributes)
 	}
 	if st.fields == nil {
 		return nil, nil
@@ -171,17 +171,17 @@ func isDerived(class string) bool {
 	return slices.Contains([]string{"7", "11", "30", "66", "88", "104"}, family) || rest == "481.3"
 }
 
-func (l lists) addSeries(d *dicom.Dataset) {
-	l.add("modalities", d.String(dicom.Modality))
-	l.add("body_parts", d.String(dicom.BodyPartExamined))
-	l.add("series_descriptions", d.String(dicom.SeriesDescription))
-	l.add("protocols", d.String(dicom.ProtocolName))
-	l.add("stations", d.String(dicom.StationName))
-	l.add("manufacturers", d.String(dicom.Manufacturer))
-	l.add("models", d.String(dicom.ManufacturerModelName))
-	l.add("procedure_codes", "")
+func addSeries(add func(field, value string), d *dicom.Dataset) {
+	add("modalities", d.String(dicom.Modality))
+	add("body_parts", d.String(dicom.BodyPartExamined))
+	add("series_descriptions", d.String(dicom.SeriesDescription))
+	add("protocols", d.String(dicom.ProtocolName))
+	add("stations", d.String(dicom.StationName))
+	add("manufacturers", d.String(dicom.Manufacturer))
+	add("models", d.String(dicom.ManufacturerModelName))
+	add("procedure_codes", "")
 	for _, item := range dicom.ItemsOf(d, dicom.ProcedureCodeSequence) {
-		l.add("procedure_codes", item.String(dicom.CodeValue))
+		add("procedure_codes", item.String(dicom.CodeValue))
 	}
 }
 

@@ -41,6 +41,7 @@ func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progre
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()
 	t.to = query.AddresseeOf(s.cfg.Archive.Queries(), r.Destination)
+	t.rules = query.RulerOf(s.cfg.Archive.Queries(), r.Destination)
 	m := &move{transfer: t, request: r, addresses: addresses}
 	err = t.rounds(ctx, func() error { return m.run(ctx, work) })
 	result := t.result(ctx)

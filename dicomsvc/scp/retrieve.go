@@ -96,11 +96,12 @@ type transfer struct {
 	bare      bool // bulk data stay here
 	cut       *frameCut
 	shipment  *exchange.Shipment // nil unless Ship sends the instances
-	to        *query.Addressee   // nil if the instances leave de-identified
-	isForRing bool               // another ring copies the instances
-	isPush    bool               // the ring sends of its own accord
-	stop      func()             // ends the pending responses on a timer, and records what was not sent
-	recorded  atomic.Bool        // the audit log has counted the request
+	rules     query.Ruler
+	to        *query.Addressee // nil if the instances leave de-identified
+	isForRing bool             // another ring copies the instances
+	isPush    bool             // the ring sends of its own accord
+	stop      func()           // ends the pending responses on a timer, and records what was not sent
+	recorded  atomic.Bool      // the audit log has counted the request
 
 	mu sync.Mutex
 
@@ -305,6 +306,7 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 	defer t.stop()
 	g.AssumeRoles()
 	t.to = query.AddresseeOf(s.cfg.Archive.Queries(), t.caller.title)
+	t.rules = query.RulerOf(s.cfg.Archive.Queries(), t.caller.title)
 	t.bare = r.SOPClass == dimse.WithoutBulkDataGet
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()
@@ -414,6 +416,9 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 	if t.isForRing { // a ring knows issuers, and must get the originals
 		in = retrieve.WithCharset(t.server.cfg.Archive.Retrieval(), in)
 	} else if in, err = t.to.For(ctx, in); err != nil {
+		return &parcel{err: err}
+	}
+	if in, err = t.rules.For(ctx, in); err != nil {
 		return &parcel{err: err}
 	}
 	syntaxes := takes(in.SOPClassUID)

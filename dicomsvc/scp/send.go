@@ -84,6 +84,7 @@ func (s *Server) sendTo(ctx context.Context, title string, addresses []string, t
 	if t.isPush = true; t.shipment == nil || !t.shipment.IsDeidentified {
 		t.to = query.AddresseeOf(s.cfg.Archive.Queries(), title)
 	}
+	t.rules = query.RulerOf(s.cfg.Archive.Queries(), title)
 	m := &move{transfer: t, request: &dimse.MoveRequest{Destination: title}, addresses: addresses}
 	if err := cmp.Or(m.run(ctx, ctx), context.Cause(ctx)); err != nil {
 		var rejected *dul.Rejection

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -19,6 +20,8 @@ type Correction struct {
 	KeepsCharset bool
 	// Foreign, unless nil, applies after Change.
 	Foreign *Foreign
+	// Rules, unless nil, are the edits of the receiver's rules. They apply last.
+	Rules *[]dicom.Edit
 }
 
 // Apply corrects a header. It records the earlier values in the Original Attributes Sequence (PS3.3
@@ -27,7 +30,13 @@ type Correction struct {
 func (c *Correction) Apply(d *dicom.Dataset) error {
 	err := c.amend(d)
 	if err == nil {
+		err = c.editEach(d)
 		c.coerce(d)
+	}
+	if err == nil && c.Rules != nil {
+		if err = c.edit(d, *c.Rules, "COERCE"); err != nil {
+			err = fmt.Errorf("%w: a rule for the receiver fails: %w", status.ErrUnsupported, err)
+		}
 	}
 	return err
 }
@@ -137,6 +146,7 @@ func (c *Correction) edits() (to *dicom.Dataset, remove func(dicom.Tag) bool, er
 			}
 		}
 	}
+	to.Remove(dicom.EditsTag)
 	if c.Change.NewPatient {
 		to.SetStrings(dicom.PatientID, c.Change.PatientKey.ID)
 		to.Remove(dicom.IssuerOfPatientID)

@@ -143,6 +143,11 @@ func (a Arrivals) ownOrders(ctx context.Context, study *catalog.Study, refs cata
 	if first.CallingAE == "" && !refs.IsCorrected { // an import files outside images under a coming exam
 		named = nil
 	}
+	// So does a workstation that relabels earlier images. Their date is before their arrival and the exam.
+	examined, arrived := plainDate(string(catalog.TextIn(study.StudyAttributes, dicom.StudyDate))), study.First.AddDate(0, 0, -1).Format("20060102")
+	named = slices.DeleteFunc(named, func(entry *dicom.Dataset) bool {
+		return !refs.IsCorrected && examined != "" && examined < arrived && startOf(entry) > study.First.Format("20060102")
+	})
 	for _, entry := range append(byUID, named...) {
 		p, err := a.Service.newResolver().of(ctx, entry.String)
 		if err != nil {
@@ -203,7 +208,6 @@ func (a Arrivals) finishOrders(ctx context.Context, uid string) error {
 // two steps of one modality, the entry stays open. A scanned referral so finishes no order.
 func isImaged(entry *dicom.Dataset, all []*dicom.Dataset, study string, refs catalog.OrderRefs) bool {
 	item := itemOf(entry)
-	kindOf := strings.NewReplacer("CR", "DX").Replace // orders and devices mix these up
 	kind := kindOf(stepOf(entry).String(dicom.Modality))
 	fits := slices.ContainsFunc(refs.Modalities, func(modality string) bool {
 		modality = strings.ToUpper(modality)
@@ -216,7 +220,10 @@ func isImaged(entry *dicom.Dataset, all []*dicom.Dataset, study string, refs cat
 		isSibling := rival.StudyInstanceUID == item.StudyInstanceUID || item.StudyInstanceUID != study && numberOf(other) == numberOf(entry)
 		return rival != item && isSibling && kindOf(stepOf(other).String(dicom.Modality)) == kind
 	})
-	return fits && (!hasRival || slices.Contains(refs.Steps, item.ScheduledProcedureStepID))
+	return fits && (!hasRival || slices.ContainsFunc(refs.Steps, func(ref catalog.StepRef) bool {
+		procedure := entry.String(dicom.RequestedProcedureID)
+		return ref.Step == item.ScheduledProcedureStepID && (ref.Procedure == procedure && procedure != "" || ref.Procedure == "" && item.StudyInstanceUID == study)
+	}))
 }
 
 // supply corrects a study without an accession number from the order that has its UID. It does so

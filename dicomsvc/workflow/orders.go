@@ -58,7 +58,7 @@ func (o Orders) of(ctx context.Context, r *catalog.Reader, study string, refs ca
 	}
 	// Numbers are used again over the years, so an old study has an order only by a correction.
 	isRecent := func(at time.Time) bool {
-		return refs.IsCorrected || refs.Arrived.IsZero() || at.Sub(refs.Arrived) <= orderedLateMax
+		return refs.Arrived.IsZero() || at.Sub(refs.Arrived) <= orderedLateMax
 	}
 	numbers := refs.Numbers()
 	if len(numbers) == 0 || !isRecent(o.Service.cfg.Now().Add(-worklistKept)) || !o.Service.cfg.Ring.Records().Indexed(catalog.WorkScheduled) {
@@ -120,6 +120,12 @@ func startOf(entry *dicom.Dataset) string {
 	return plainDate(stepOf(entry).String(dicom.ScheduledProcedureStepStartDate))
 }
 
+// kindOf returns a modality, with one name for the two that orders and devices mix up.
+var kindOf = strings.NewReplacer("CR", "DX").Replace
+
+// NumberOf returns the accession number of an entry.
+func NumberOf(entry *dicom.Dataset) catalog.OrderNumber { return numberOf(entry) }
+
 func numberOf(set *dicom.Dataset) catalog.OrderNumber {
 	issuers := valuesAt(set, dicom.IssuerOfAccessionNumberSequence, dicom.LocalNamespaceEntityID)
 	return catalog.OrderNumber{Number: set.String(dicom.AccessionNumber), Issuer: cmp.Or(issuers...)}
@@ -149,7 +155,8 @@ func (r resolver) performedFor(ctx context.Context, performed, item *dicom.Datas
 		fits := func(tag dicom.Tag, in *dicom.Dataset) bool {
 			return item.String(tag) == "" || item.String(tag) == in.String(tag)
 		}
-		if catalog.SameID(ordered.now, examined.now) && orders.sharesIssuer(entry, number, examined.named, examined.now) &&
+		isMeant := item.String(dicom.ScheduledProcedureStepID) != "" || kindOf(performed.String(dicom.Modality)) == kindOf(stepOf(entry).String(dicom.Modality))
+		if isMeant && catalog.SameID(ordered.now, examined.now) && orders.sharesIssuer(entry, number, examined.named, examined.now) &&
 			fits(dicom.RequestedProcedureID, entry) && fits(dicom.ScheduledProcedureStepID, stepOf(entry)) {
 			steps = append(steps, catalog.StepID{StudyInstanceUID: itemOf(entry).StudyInstanceUID, ID: itemOf(entry).ScheduledProcedureStepID})
 		}

@@ -47,10 +47,15 @@ type aeAPI struct {
 	log      *slog.Logger
 }
 
+// heardWithin keeps a stalled audit log from holding up the list of AEs.
+const heardWithin = 5 * time.Second
+
 func (h *aeAPI) list(c call) ([]ListedAE, error) {
 	list := h.aes(c)
-	for i := range list {
-		list[i].LastHeard = h.lastHeard(c.ctx, list[i].Title)
+	ctx, cancel := context.WithTimeout(c.ctx, heardWithin)
+	defer cancel()
+	for i := 0; i < len(list) && ctx.Err() == nil; i++ {
+		list[i].LastHeard = h.lastHeard(ctx, list[i].Title)
 	}
 	return list, nil
 }

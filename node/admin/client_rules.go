@@ -34,3 +34,23 @@ func (a ruleClient) RemoveRoutingRule(ctx context.Context, name string) error {
 func (a ruleClient) TestRoutingRule(ctx context.Context, t route.Trial) (r route.Report, err error) {
 	return r, a.call(ctx, "POST", "/v1/route-tests", t, &r)
 }
+
+// DeviceRules lists the rules for what devices send and receive.
+func (a ruleClient) DeviceRules(ctx context.Context) (list []route.DeviceStatus, err error) {
+	return list, a.call(ctx, "GET", "/v1/device-rules", nil, &list)
+}
+
+// AddDeviceRule checks and saves a rule for one device. Errors: ErrUsage, ErrRing.
+func (a ruleClient) AddDeviceRule(ctx context.Context, r route.DeviceRule) (saved route.DeviceRule, err error) {
+	return saved, a.call(ctx, "POST", "/v1/device-rules", r, &saved)
+}
+
+// RemoveDeviceRule removes a device's rule. Its corrections stay. Errors: ErrNotFound, ErrRing.
+func (a ruleClient) RemoveDeviceRule(ctx context.Context, name string) error {
+	return a.call(ctx, "DELETE", "/v1/device-rules/"+url.PathEscape(name), nil, &none{})
+}
+
+// TestDeviceRule tries a rule on past studies, and changes nothing. Errors: ErrUsage, ErrNotFound.
+func (a ruleClient) TestDeviceRule(ctx context.Context, t route.DeviceTrial) (r route.DeviceReport, err error) {
+	return r, a.call(ctx, "POST", "/v1/device-rule-tests", t, &r)
+}

@@ -30,7 +30,7 @@ type CorrectionRequest struct {
 	Patient string `json:"patient,omitempty"`
 	Study   string `json:"study,omitempty"`
 	Series  string `json:"series,omitempty"`
-	// Instance narrows a series move to one image.
+	// Instance narrows the move or the correction of a series to one image.
 	Instance string `json:"instance,omitempty"`
 	// To is the patient that it goes to, ToStudy the study; New allows one that is not there yet.
 	To      string `json:"to,omitempty"`

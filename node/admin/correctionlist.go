@@ -22,7 +22,7 @@ func (h *correctionAPI) list(c call, p page) ([]Correction, string, error) {
 }
 
 func (h *correctionAPI) search(c call, p page) (_ []Correction, next string, err error) {
-	f := curate.Selection{Sender: c.query.Get("sender"), User: c.query.Get("user"), Table: c.query.Get("table"), Batch: c.query.Get("batch")}
+	f := curate.Selection{Sender: c.query.Get("sender"), User: c.query.Get("user"), Table: c.query.Get("table"), Batch: c.query.Get("batch"), Rule: c.query.Get("rule")}
 	for name, at := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if text := c.query.Get(name); text != "" {
 			if *at, err = time.Parse(time.RFC3339, text); err != nil {
@@ -82,7 +82,7 @@ func (a curationClient) EachCorrection(ctx context.Context, f curate.Selection, 
 	path, query := "/v1/corrections", url.Values{}
 	if f != (curate.Selection{}) {
 		path, query = path+"/search", url.Values{
-			"sender": {f.Sender}, "user": {f.User}, "table": {f.Table},
+			"sender": {f.Sender}, "user": {f.User}, "table": {f.Table}, "rule": {f.Rule},
 			"since": {f.Since.Format(time.RFC3339Nano)}, "until": {f.Until.Format(time.RFC3339Nano)},
 		}
 	}

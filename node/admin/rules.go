@@ -5,8 +5,11 @@ import "osteon/dicomsvc/route"
 // ruleRequestMax leaves room for the longest condition with every character escaped.
 const ruleRequestMax = 8 * route.ConditionBytesMax
 
-// ruleAPI manages the routing rules.
-type ruleAPI struct{ rules *route.Service }
+// ruleAPI manages the routing rules, and those for devices.
+type ruleAPI struct {
+	rules     *route.Service
+	ofDevices *route.Devices
+}
 
 func (a *ruleAPI) list(c call) ([]route.Status, error) { return a.rules.List(c.ctx, c.by) }
 
@@ -27,3 +30,17 @@ func (a *ruleAPI) test(c call, t route.Trial) (route.Report, error) {
 }
 
 func (*ruleAPI) fields(call) ([]route.Field, error) { return route.Fields(), nil }
+
+func (a *ruleAPI) devices(c call) ([]route.DeviceStatus, error) { return a.ofDevices.List(c.ctx, c.by) }
+
+func (a *ruleAPI) addDevice(c call, r route.DeviceRule) (route.DeviceRule, error) {
+	return a.ofDevices.Add(c.ctx, c.by, r)
+}
+
+func (a *ruleAPI) removeDevice(c call) (none, error) {
+	return none{}, a.ofDevices.Remove(c.ctx, c.by, c.path("name"))
+}
+
+func (a *ruleAPI) testDevice(c call, t route.DeviceTrial) (route.DeviceReport, error) {
+	return a.ofDevices.Test(c.ctx, c.by, t)
+}

@@ -177,7 +177,7 @@ func New(cfg Config) *Server {
 	})
 	h.setup = &setupAPI{tokens: h.token, ports: cfg.Addresses}
 	h.restore = &restoreAPI{cfg.Restorer}
-	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
+	h.rules = &ruleAPI{rules: cfg.Transfer.Routes, ofDevices: cfg.Transfer.DeviceRules}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
 	h.webhook = &webhookAPI{hosts: cfg.Transfer.WebhookHosts}
 	h.alerts = &alertAPI{cfg.Alerts}

@@ -219,7 +219,7 @@ func table(h handlers) []Route {
 		{"POST", "/v1/corrections/{number}/undo", access.Curate, "Undo a correction.",
 			answerTo(correctionBytesMax, h.fix.undo).onPort().withinLimits()},
 		{"GET", "/v1/corrections/search", access.Curate, "List corrections by HL7 sender, user, ID table and time.",
-			pagedOrWhole(h.fix.search).withQuery("sender", "user", "table", "batch", "since", "until", "patient-id", "text", "order").withinLimits()},
+			pagedOrWhole(h.fix.search).withQuery("sender", "user", "table", "batch", "rule", "since", "until", "patient-id", "text", "order").withinLimits()},
 		{"POST", "/v1/dry-run/corrections/undo", access.Curate, "Preview the undo of many corrections, and get its confirmation code.",
 			answerTo(correctionBytesMax, h.fix.previewUndo).withinLimits()},
 		{"POST", "/v1/corrections/undo", access.Curate, "Undo the corrections of a preview, newest first.",
@@ -253,7 +253,7 @@ func table(h handlers) []Route {
 		{"GET", "/v1/qc/{id}", access.Curate, "Show a question with the attributes that differ.",
 			answer(h.links.showQuestion).onPort().withinLimits()},
 		{"POST", "/v1/qc/{id}", access.Curate, "Answer a question.", answerTo(correctionBytesMax, h.links.settle).onPort().withinLimits()},
-		{"DELETE", "/v1/qc/{id}", access.Delete, "Delete the version that a question is about.",
+		{"DELETE", "/v1/qc/{id}", access.Delete, "Delete the versions that a question is about.",
 			answer(h.links.discard).onPort()},
 
 		// Rejection, deletion and retention.
@@ -463,6 +463,10 @@ func table(h handlers) []Route {
 		{"DELETE", "/v1/routes/{name}", access.Admin, "Remove a routing rule, and drop the studies that it queued.", answer(h.rules.remove)},
 		{"POST", "/v1/route-tests", access.Admin, "Try a condition on past studies. Nothing is sent.", answerTo(ruleRequestMax, h.rules.test)},
 		{"GET", "/v1/route-fields", access.Admin, "List the fields that the condition of a rule can use.", answer(h.rules.fields)},
+		{"GET", "/v1/device-rules", access.Admin, "List the rules for what devices send and receive.", answer(h.rules.devices)},
+		{"POST", "/v1/device-rules", access.Admin, "Check and add a rule for one device.", answerTo(ruleRequestMax, h.rules.addDevice)},
+		{"DELETE", "/v1/device-rules/{name}", access.Admin, "Remove a device's rule. Its corrections stay.", answer(h.rules.removeDevice)},
+		{"POST", "/v1/device-rule-tests", access.Admin, "Try a device's rule on past studies. Nothing is changed.", answerTo(ruleRequestMax, h.rules.testDevice)},
 		{"GET", "/v1/migrations", access.Observe, "List the migrations with their progress.", answer(h.migrate.list)},
 		{"POST", "/v1/migrations", access.Curate, "Start a migration from another archive, or change a running one.",
 			answerTo(migrationRequestMax, h.migrate.start)},

@@ -91,7 +91,8 @@ type Config struct {
 	OldestCommitment, CountDeliveries func(context.Context) (int, time.Time, error)
 	// HL7Queues returns the queues of outgoing HL7 messages. It may be nil.
 	HL7Queues func(context.Context) ([]outbox.Queue, error)
-	// RouteFaults counts the studies for which the condition of each route failed.
+	// RouteFaults counts the studies for which the condition of each route failed. A name that
+	// begins with a colon is that of a device's rule.
 	RouteFaults func(context.Context) (map[string]int, error)
 	// RouteMistakes describes the mistake in the condition of each route that has one.
 	RouteMistakes func(context.Context) (map[string]string, error)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // routeConcerns reports the routes whose condition has a mistake, or failed for some studies.
@@ -22,6 +23,13 @@ func (rep *Reporter) routeConcerns(ctx context.Context) (findings []Finding) {
 		return []Finding{{Check: check, Health: HealthWarn, Found: fmt.Sprintf("the routes cannot be read: %v", err), Remedy: "Check this node's log."}}
 	}
 	for _, name := range slices.Sorted(maps.Keys(faults)) {
+		if rule, isOfDevice := strings.CutPrefix(name, ":"); isOfDevice {
+			findings = append(findings, Finding{
+				Check: check, Health: HealthWarn, Found: fmt.Sprintf("the device rule %s failed; studies that stay as they were sent: %d", rule, faults[name]),
+				Key: check + "/failed/" + name, Remedy: "Run osteon rule list to see the causes, and correct those studies.",
+			})
+			continue
+		}
 		findings = append(findings, Finding{
 			Check: check, Health: HealthWarn, Found: fmt.Sprintf("the condition of %s failed; studies not routed: %d", name, faults[name]),
 			Key:    check + "/failed/" + name,

@@ -5,6 +5,7 @@ import (
 
 	"osteon/dicomsvc/deid/results"
 	"osteon/dicomsvc/dispatch"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/route"
 	"osteon/raft/catalog"
 )
@@ -32,6 +33,9 @@ func (s *Services) openRoutes(cfg Config) {
 			return origin != nil, err
 		},
 	})
+	s.DeviceRules = route.NewDevices(s.Routes, cfg.Archive.Source(), cfg.Archive.Curation())
+	cfg.Archive.ScreenWith(s.DeviceRules.Screen)
+	query.RuleWith(cfg.Archive.Queries(), s.DeviceRules.Ruler)
 	s.Projects.AddUser(func(ctx context.Context, profile string) (string, error) {
 		name, err := s.Routes.UsingProfile(ctx, profile)
 		if name != "" {

@@ -87,6 +87,8 @@ type Services struct {
 	Batches *route.Batches
 	// Routes holds the rules that queue new studies.
 	Routes *route.Service
+	// DeviceRules changes or refuses what a device sends or receives.
+	DeviceRules *route.Devices
 	// WebhookHosts lists the hosts that webhooks may call.
 	WebhookHosts *webhook.Hosts
 	// Holders keep records that the erasure of a patient must remove.

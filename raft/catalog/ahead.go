@@ -27,6 +27,9 @@ func (c CarryCorrection) edition() int { return max(2, c.Record.needs()) }
 
 // needs returns the edition that brought the layout of c.
 func (c *Correction) needs() int {
+	if _, has := findAttribute(c.Attributes, dicom.EditsTag); has {
+		return EditionEdits
+	}
 	if c.Image {
 		return EditionIdentity
 	}

@@ -500,7 +500,7 @@ func (c rulings) seriesEdits(name seriesName) (edits []byte, err error) {
 	list, err := c.of(appendSeriesTarget(nil, name))
 	for _, r := range list {
 		if r.Kind == CorrectSeries {
-			edits = overlaid(edits, r.Attributes)
+			edits = withEdits(edits, r.Attributes)
 		}
 	}
 	return edits, err

@@ -26,12 +26,13 @@ type Claim struct {
 	// Date is the Study Date that the study came with.
 	Date string
 
-	own, filed likeness
-	corrected  time.Time // when the last correction that counts for Filed was made
+	own, filed  likeness
+	isAutomatic bool      // the last move only repeats what a device says
+	corrected   time.Time // when the last correction that counts for Filed was made
 }
 
 // Moved reports whether a person has given the study to its patient.
-func (c Claim) Moved() bool { return c.Doubt.Move != [16]byte{} }
+func (c Claim) Moved() bool { return c.Doubt.Move != [16]byte{} && !c.isAutomatic }
 
 // Exam returns the description that the study came with, and its date.
 func (c Claim) Exam() Exam { return Exam{c.Own, c.Date} }
@@ -61,7 +62,8 @@ func (c rulings) claim(study *studyRow) (Claim, error) {
 	a, b := own.applied(was), filed.applied(was)
 	return Claim{
 		Doubt: doubt, First: study.first, ByPerson: filed.byPerson,
-		Date: firstOf(textOf(was.set, dicom.StudyDate)), corrected: filed.at,
+		isAutomatic: slices.ContainsFunc(moves, func(r *CorrectionRecord) bool { return r.ID == doubt.Move && r.IsAutomatic() }),
+		Date:        firstOf(textOf(was.set, dicom.StudyDate)), corrected: filed.at,
 		Named: a.patient, Own: TraitsOf(a.patientSet), own: likenessOf(a.names, a.patientSet),
 		Patient: b.patient, Filed: TraitsOf(b.patientSet), filed: likenessOf(b.names, b.patientSet),
 	}, err

@@ -54,8 +54,15 @@ func (s *state) discard(c Discard) (Result, error) {
 	case v.served || split != nil:
 		return refuse(CodeRaced, "this version is being served, so it cannot be discarded"), nil
 	}
-	if refusal, err := s.spend(); err != nil || refusal.Code != CodeOK {
-		return refusal, err
+	// A resend has a version for each image. Deleting them takes nothing from the study as it first came.
+	served, err := s.servedOf(v.in.SOPInstanceUID)
+	if err != nil {
+		return Result{}, err
+	}
+	if served == nil || v.limbo || !v.in.ReceivedAt.After(served.in.ReceivedAt) || !s.hasVerdicts() {
+		if refusal, err := s.spend(); err != nil || refusal.Code != CodeOK {
+			return refusal, err
+		}
 	}
 	if v.limbo {
 		key, err := s.get(keyUnsealedID(c.Version))

@@ -205,7 +205,12 @@ func ReadStudyIndex(ctx context.Context, r *Reader, need []studyindex.Clause, us
 }
 
 func (v *view) withIndex(need []studyindex.Clause, use func(*studyindex.Index) error) error {
-	changed, ready, err := v.uncounted(unindexedMax)
+	return v.withIndexBehind(unindexedMax, need, use)
+}
+
+// withIndexBehind gives up if more than some studies have changed since the index was updated.
+func (v *view) withIndexBehind(most int, need []studyindex.Clause, use func(*studyindex.Index) error) error {
+	changed, ready, err := v.uncounted(most)
 	if !ready || v.quality { // the cards leave out what was rejected for quality
 		return firstError(err, ErrStudiesNotIndexed)
 	}

@@ -15,6 +15,9 @@ import (
 // orderRefsMax bounds each list of an OrderRefs.
 const orderRefsMax = 64
 
+// otherNumbersBehind bounds the changed studies whose cards a search by accession number reads itself.
+const otherNumbersBehind = 1000
+
 // An OrderNumber is an accession number with its issuer, which is empty if none is named.
 type OrderNumber struct{ Number, Issuer string }
 
@@ -24,16 +27,21 @@ type OrderRefs struct {
 	Own OrderNumber
 	// Others, UIDs and Steps are the further numbers, the Study Instance UIDs and the step IDs in the
 	// Request Attributes Sequences of its images (PS3.17 §J.4).
-	Others      []OrderNumber
-	UIDs, Steps []string
+	Others []OrderNumber
+	UIDs   []string
+	Steps  []StepRef
 	// IsCorrected is set if a correction has changed Own. Former is then the number that it came with.
 	IsCorrected bool
 	Former      string
 	// Modalities and Images describe its series, without reports and other notes.
 	Modalities []string
 	Images     int
-	Arrived    time.Time
+	// Arrived is when the study came, or when it was last corrected if IsCorrected is set.
+	Arrived time.Time
 }
+
+// A StepRef is a step ID with the ID of its requested procedure, which may be empty.
+type StepRef struct{ Procedure, Step string }
 
 // Numbers returns all accession numbers, the study's own first.
 func (o OrderRefs) Numbers() []OrderNumber {
@@ -84,8 +92,8 @@ func withRef[T comparable](list []T, ref T) []T {
 	return append(list, ref)
 }
 
-// orderRefs leaves out the requests that a correction has replaced, those of series that were moved
-// in, and those of a study with another patient's instances.
+// orderRefs leaves out the requests of series that were moved in, and those of a study with another
+// patient's instances. A person who replaces the number or moves the study has overruled them too.
 func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 	o := OrderRefs{Own: orderNumberIn(study.studySet), Arrived: study.first}
 	corrected, err1 := v.corrected()
@@ -94,7 +102,10 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 		return o, err
 	}
 	if former := textOf(was.set, dicom.AccessionNumber); former != o.Own.Number {
-		o.IsCorrected, o.Former = true, former
+		id, err := v.rulings().identity(study.uid, was.patient)
+		if o.IsCorrected, o.Former, o.Arrived = true, former, id.at; err != nil {
+			return o, err
+		}
 	}
 	err := v.eachShown(study.uid, "", func(series *seriesRow) (bool, error) {
 		if series.instances == 0 || IsNote(series.modality) {
@@ -104,7 +115,7 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 		requests, _ := findAttribute(series.set, dicom.RequestAttributesSequence)
 		eachItem(requests.value, func(item []byte) bool {
 			n := orderNumberIn(item)
-			if series.study != study.uid || o.Former != "" && (n.Number == o.Former || n.Number == "") {
+			if series.study != study.uid || o.Former != "" {
 				return true
 			}
 			if n.Number != "" && n.Number != o.Own.Number {
@@ -113,7 +124,7 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 			if uid := textOf(item, dicom.StudyInstanceUID); uid != study.uid {
 				o.UIDs = withRef(o.UIDs, uid)
 			}
-			o.Steps = withRef(o.Steps, textOf(item, dicom.ScheduledProcedureStepID))
+			o.Steps = withRef(o.Steps, StepRef{textOf(item, dicom.RequestedProcedureID), textOf(item, dicom.ScheduledProcedureStepID)})
 			return true
 		})
 		return true, nil
@@ -122,7 +133,11 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 		return o, err
 	}
 	isMixed, err := v.rulings().mixed(study.uid)
-	if isMixed {
+	var claim Claim
+	if corrected && err == nil {
+		claim, err = v.rulings().claim(study)
+	}
+	if isMixed || claim.Moved() {
 		o.Others, o.UIDs = nil, nil
 	}
 	return o, err
@@ -140,7 +155,7 @@ func (s *search) matchesOtherNumber(m *matcher, r *record) (bool, error) {
 }
 
 // eachByOtherNumber calls f with the studies that a plan by accession number misses, because they
-// have the number only in OrderRefs.Others. It finds none while the index of studies is built.
+// have the number only in OrderRefs.Others. It finds none while the index of studies is far behind.
 func (s *search) eachByOtherNumber(p plan, f studyFunc) error {
 	var either studyindex.Clause
 	for _, value := range s.q.unique(dicom.AccessionNumber) {
@@ -149,7 +164,7 @@ func (s *search) eachByOtherNumber(p plan, f studyFunc) error {
 	}
 	q, quality := studyindex.Query{Need: []studyindex.Clause{either}}, s.v.quality
 	s.v.quality = false // the index serves no other view
-	err := s.v.withIndex(q.Need, func(x *studyindex.Index) error {
+	err := s.v.withIndexBehind(otherNumbersBehind, q.Need, func(x *studyindex.Index) error {
 		s.v.quality = quality
 		_, err := s.eachFound(x, q, func(study *studyRow) (bool, error) {
 			key := keyIndex(tableByAccession, textOf(study.studySet, dicom.AccessionNumber), study.uid)

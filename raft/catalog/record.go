@@ -17,6 +17,7 @@ type record struct {
 	series  *seriesRow
 	version *Located
 
+	edited    []byte // see ownSet
 	number    int32  // of version, in the order of its series
 	onlyStudy string // PATIENT level: the study of a patient without an ID
 }
@@ -38,7 +39,7 @@ func (r *record) level() Level {
 func (r *record) sets() [][]byte {
 	var sets [][]byte
 	if r.version != nil {
-		sets = append(sets, r.version.Instance.Attributes)
+		sets = append(sets, r.ownSet())
 	}
 	if r.series != nil {
 		sets = append(sets, r.series.set)
@@ -202,7 +203,7 @@ func (r *record) attributes(wanted []dicom.Tag) (*dicom.Dataset, error) {
 	d := &dicom.Dataset{}
 	for _, set := range r.sets() {
 		eachAttribute(set, func(a attribute) bool {
-			if a.tag != dicom.SpecificCharacterSet {
+			if a.tag != dicom.SpecificCharacterSet && a.tag != dicom.EditsTag {
 				d.Elements = append(d.Elements, elementOf(a))
 			}
 			return true

@@ -151,14 +151,14 @@ func (v *view) isStray(version VersionID) (bool, error) {
 	return w.Stray, err
 }
 
-// askAgain raises a question if a version that a later one has replaced is sent once more. Its
-// sender may have taken the change back. known is when the version first arrived.
+// askAgain raises a question if a version that is not served is sent once more. Its sender may
+// have taken a change back. known is when the version first arrived.
 func (s *state) askAgain(it *AddItem, known time.Time) error {
 	if !it.ReceivedAt.After(known) || !s.hasVerdicts() {
 		return nil
 	}
 	served, err := s.servedOf(it.SOPInstanceUID)
-	if served == nil || err != nil || !served.in.ReceivedAt.After(known) || !it.ReceivedAt.After(served.in.ReceivedAt) {
+	if served == nil || err != nil || served.in.Version == it.Version || !it.ReceivedAt.After(served.in.ReceivedAt) {
 		return err
 	}
 	for _, key := range [][]byte{keyQC(QCDigest, it.Version), keyQC(QCPlace, it.Version), keySplitVersion(it.Version)} {

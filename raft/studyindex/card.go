@@ -130,7 +130,10 @@ func (c *Card) sortText(f Field) string {
 
 func (c *Card) encode() []byte {
 	row := []byte{rowVersion}
-	for _, text := range c {
+	for f, text := range c {
+		if Field(f) == OtherAccessions && text == "" { // edition 6 has no such field
+			break
+		}
 		row = append(binary.AppendUvarint(row, uint64(len(text))), text...)
 	}
 	return row
@@ -142,6 +145,10 @@ func (c *Card) decode(row []byte) error {
 	}
 	all, at := string(row), 1
 	for f := range c {
+		if Field(f) == OtherAccessions && at == len(row) {
+			c[f] = ""
+			break
+		}
 		size, n := binary.Uvarint(row[at:])
 		if at += n; n <= 0 || size > uint64(len(row)-at) {
 			return ErrDamaged

@@ -172,7 +172,13 @@ func (s *Service) locateByOrder(ctx context.Context, a address, number string, f
 	for _, uid := range ordered {
 		keys = append(keys, key(dicom.StudyInstanceUID, uid))
 	}
+	if len(ordered) > 0 { // a grouped study may name the order by its UID alone
+		keys = append(keys, key(dicom.PatientID, a.Patients[0].ID))
+	}
 	for _, k := range keys {
+		if k.Tag == dicom.PatientID && len(found.studies) > 0 {
+			break
+		}
 		for m, err := range s.reader().Search(ctx, s.cfg.Ring.AsSystem(), &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{k}, Limit: studiesMax}) {
 			if err != nil {
 				return err
@@ -181,12 +187,20 @@ func (s *Service) locateByOrder(ctx context.Context, a address, number string, f
 			if !isOwn || m.Attributes.String(dicom.AccessionNumber) == number || slices.Contains(found.studies, uid) {
 				continue
 			}
+			if k.Tag == dicom.PatientID {
+				refs, err := catalog.OrderRefsOf(ctx, s.reader(), uid)
+				if err != nil && !status.IsNotFound(err) {
+					return err
+				} else if !slices.ContainsFunc(refs.UIDs, func(uid string) bool { return slices.Contains(ordered, uid) }) {
+					continue
+				}
+			}
 			numbers, err1 := s.numbersOf(ctx, uid)
 			e, err2 := s.exam(ctx, uid)
 			fulfils := slices.ContainsFunc(numbers, func(n catalog.OrderNumber) bool {
 				return n.Number == number && (n.Issuer == "" || a.AccessionIssuer == "" || n.Issuer == a.AccessionIssuer)
 			})
-			if err = cmp.Or(err1, err2); err == nil && fulfils && (k.Tag == dicom.StudyInstanceUID || mayShareIssuer(e.stored.PatientKey, a.Patients[0])) {
+			if err = cmp.Or(err1, err2); err == nil && fulfils && (k.Tag != dicom.AccessionNumber || mayShareIssuer(e.stored.PatientKey, a.Patients[0]) && !isUnplaced(a, e, m.Attributes)) {
 				err = s.admit(ctx, a, e, found)
 			}
 			if err != nil {
@@ -197,7 +211,7 @@ func (s *Service) locateByOrder(ctx context.Context, a address, number string, f
 	return nil
 }
 
-// numbersOf returns the accession numbers of a study, and of the orders that have its UID.
+// numbersOf returns the accession numbers of a study, and of the orders that it names by a UID.
 func (s *Service) numbersOf(ctx context.Context, study string) ([]catalog.OrderNumber, error) {
 	refs, err := catalog.OrderRefsOf(ctx, s.reader(), study)
 	if status.IsNotFound(err) {
@@ -206,9 +220,11 @@ func (s *Service) numbersOf(ctx context.Context, study string) ([]catalog.OrderN
 		return refs.Numbers(), err
 	}
 	numbers := refs.Numbers()
-	entries, _, err := workflow.Orders{Service: s.cfg.Workflow}.Of(ctx, s.reader(), study)
-	for _, entry := range entries {
-		numbers = append(numbers, catalog.OrderNumber{Number: entry.String(dicom.AccessionNumber)})
+	entries, named, err := workflow.Orders{Service: s.cfg.Workflow}.Of(ctx, s.reader(), study)
+	for _, entry := range slices.Concat(entries, named) {
+		if number := workflow.NumberOf(entry); !refs.Names(number.Number) {
+			numbers = append(numbers, number)
+		}
 	}
 	return numbers, err
 }

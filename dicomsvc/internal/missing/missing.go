@@ -22,8 +22,8 @@ const (
 	keyPrefix   = "missing "
 	// uidsMax bounds the UIDs of a record. It keeps the last ones, which a sender sends last.
 	uidsMax = 4096
-	// Count looks up the UIDs of a record of up to checkedBytesMax, so that it is exact at once.
-	checkedBytesMax = 1024
+	// Count looks up the UIDs of a record of up to checkedMax, so that it is exact at once.
+	checkedMax = 16
 	// orphanKept is how long a record stays without its study.
 	orphanKept = 7 * 24 * time.Hour
 )
@@ -89,12 +89,14 @@ func Count(ctx context.Context, r *catalog.Reader, study string) (int, error) {
 	if w.Number == 0 || err != nil {
 		return 0, err
 	}
-	if len(w.Body) > checkedBytesMax {
-		return strconv.Atoi(w.Index)
-	}
 	l, err := decode(w)
-	if err == nil {
+	if err == nil && len(l.UIDs) <= checkedMax {
 		l.UIDs, err = absent(ctx, r, l.UIDs)
+	} else if err == nil { // the end of a request may have been the next study, whose arrival recounts nothing here
+		var other string
+		if other, _, err = whereIs(ctx, r, l.UIDs[len(l.UIDs)-1]); other != "" && other != study {
+			l.UIDs, err = absent(ctx, r, l.UIDs)
+		}
 	}
 	return l.count(), err
 }

@@ -1,0 +1,70 @@
+package catalog
+
+import (
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/dicom"
+)
+
+// EditionEdits is the edition that brought dicom.EditsTag, the rules for devices, and the routes that
+// send a part of a study.
+const EditionEdits = 7
+
+// withEdits is overlaid for the corrections of a series, whose edits for single objects add up.
+func withEdits(set, next []byte) []byte {
+	first, hasFirst := findAttribute(set, dicom.EditsTag)
+	second, hasSecond := findAttribute(next, dicom.EditsTag)
+	if set = overlaid(set, next); !hasFirst || !hasSecond {
+		return set
+	}
+	both := dicom.Dataset{Elements: []dicom.Element{{Tag: dicom.EditsTag, VR: dicom.OB, Value: slices.Concat(first.value, second.value)}}}
+	encoded, _ := both.Encode(nil, dicom.ExplicitVRLittleEndian) // bytes always fit the VR OB
+	return overlaid(set, encoded)
+}
+
+// ownSet returns the attributes of a record's version as its served file has them. An attribute that
+// is copied from one that the catalog lacks is left out.
+func (r *record) ownSet() []byte {
+	own := r.version.Instance.Attributes
+	if r.edited != nil {
+		return r.edited
+	} else if r.series == nil || r.study == nil {
+		return own
+	}
+	each, ok := findAttribute(r.series.set, dicom.EditsTag)
+	if !ok {
+		return own
+	}
+	uid, _ := r.version.computed(dicom.SOPInstanceUID)
+	edits, err1 := dicom.DecodeEdits(each.value, uid)
+	all, err2 := dicom.Decode(overlaid(overlaid(overlaid(r.study.patientSet, r.study.studySet), r.series.set), own), dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	d, err3 := dicom.Decode(own, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if firstError(err1, err2, err3) != nil {
+		return own // a retrieval reports the damage
+	}
+	all.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192")
+	for _, e := range edits {
+		to, from := e.Tags()
+		if dicom.IndexedLevel(to) != int(LevelImage) || e.Apply(all, nil) != nil {
+			continue
+		}
+		if d.Remove(to); all.Get(to) != nil && dicom.IndexedLevel(from) != 0 {
+			d.Set(*all.Get(to))
+		}
+	}
+	r.edited, _ = d.Encode([]byte{}, dicom.ExplicitVRLittleEndian) // it was decoded from this syntax
+	return r.edited
+}
+
+// These begin the reasons of the corrections that a device's rule, or a trusted device's resend, causes.
+const (
+	RuleReason   = "device rule "
+	ResendReason = "sent again by "
+)
+
+// IsAutomatic reports whether a correction only changes what a device has said. Nobody has checked it,
+// so the checks of identity treat the study as if it had come that way. Edition 7 brought both kinds.
+func (r *CorrectionRecord) IsAutomatic() bool {
+	return r.By.Kind == PrincipalSystem && (strings.HasPrefix(r.Why, RuleReason) || strings.HasPrefix(r.Why, ResendReason))
+}
