@@ -39,7 +39,7 @@ func TestDCMTKRuleReplacesAnIssuer(t *testing.T) {
 	s.awaitCorrections("issuer", 1)
 	s.report("R1")
 	s.awaitReports(study, 1)
-	s.awaitQuestions(0)
+	s.awaitQuestions(0, "--kind=order")
 	s.says("study list --patient A1^^^SCANNER1", past)
 	sets := slices.DeleteFunc(s.get("CT1", study), func(d *dicom.Dataset) bool { return d.String(dicom.Modality) == "SR" })
 	if len(sets) != 2 || sets[0].String(dicom.IssuerOfPatientID) != "N" || sets[0].Get(dicom.OriginalAttributesSequence) == nil {
@@ -83,7 +83,7 @@ func TestDCMTKRuleEditsAndIsUndone(t *testing.T) {
 
 	s.does("rule remove tidy")
 	var preview struct{ Confirm string }
-	s.decode(&preview, "qc", "undo", "--rule", "tidy", "--dry-run")
+	s.decode(&preview, "qc", "undo", "--rule", "tidy", "--why", "mistake", "--dry-run")
 	s.does("qc undo --rule tidy --reason mistake --confirm " + preview.Confirm)
 	s.wantEverywhere(study, 3, dicom.AccessionNumber, "007")
 	if d := s.get("CT1", study)[0]; d.String(dicom.ViewPosition) != "AP" || d.Get(dicom.OriginalAttributesSequence) != nil {

@@ -214,7 +214,7 @@ func TestDCMTKGroupsTheOrderOfAStranger(t *testing.T) {
 	requests := []*dicom.Dataset{dicom.ItemWith(dicom.AccessionNumber, "BOB"), dicom.ItemWith(dicom.AccessionNumber, "ANN")}
 	study := s.send(1, 1, bobPoe, dicom.AccessionNumber, "BOB", dicom.RequestAttributesSequence, requests)
 	s.awaitText("qc list --kind order", study, true)
-	s.does("study move " + study + " --patient B2^^^N --reason checked")
+	s.does("study move " + study + " --patient B2^^^N --new --reason checked")
 	s.awaitText("study list --accession ANN", study, false)
 
 	// An item may name its order by the UID alone.

@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -41,6 +42,12 @@ func (s *Service) FileFetchedWith(c FetchClaim) { s.fetches.Store(&c) }
 
 // A Screen returns an error to refuse the object of a C-STORE. It must not change the header.
 type Screen func(ctx context.Context, req PutRequest, header *dicom.Dataset) error
+
+// A RuleRefusal is the error of a Screen. It holds the name of the rule, and wraps status.ErrDenied.
+type RuleRefusal string
+
+func (r RuleRefusal) Error() string { return "refused by the rule " + string(r) }
+func (RuleRefusal) Unwrap() error   { return status.ErrDenied }
 
 // ScreenWith makes Put show each object of a C-STORE to f first.
 func (s *Service) ScreenWith(f Screen) { s.screen.Store(&f) }

@@ -70,7 +70,7 @@ func (d *Devices) Screen(ctx context.Context, req ingest.PutRequest, header *dic
 			fields = d.fieldsOf(header, &catalog.Instance{ReceivedAt: cfg.Now(), ReceivedBy: cfg.Ring.Self(), CallingAE: req.CallingAE}, patient)
 		}
 		if holds, _ := r.holds(fields); holds {
-			return fmt.Errorf("%w: refused by the rule %s", status.ErrDenied, r.Name)
+			return ingest.RuleRefusal(r.Name)
 		}
 	}
 	return nil

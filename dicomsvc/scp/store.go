@@ -73,7 +73,10 @@ func refused(r *dimse.StoreRequest, result ingest.PutResult, err error) dimse.St
 		Advice: dimse.Advice{Do: status.Remedy(err)}}
 	var attribute *dicom.AttributeError
 	var parse *dicom.ParseError
+	var rule ingest.RuleRefusal
 	switch {
+	case errors.As(err, &rule):
+		response.ErrorComment, response.Advice.Do = printable(rule.Error()), "if the archive should keep such objects, remove the rule with osteon rule remove"
 	case errors.Is(err, status.ErrMismatch) && result.SOPInstanceUID != r.SOPInstance:
 		response.OffendingElements = []dicom.Tag{dicom.SOPInstanceUID}
 		response.ErrorComment = "SOP Instance UID differs from the command's"

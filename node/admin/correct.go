@@ -393,7 +393,9 @@ func (h *correctionAPI) discard(c call) (Question, error) {
 	if err != nil {
 		return Question{}, err
 	}
-	return questionOf(item), resend.Discard(c.ctx)
+	q := questionOf(item)
+	q.Versions = resend.Versions()
+	return q, resend.Discard(c.ctx)
 }
 
 // CorrectionPreview is the result of a dry run of a correction.
