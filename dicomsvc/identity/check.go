@@ -364,11 +364,10 @@ func (s *Service) checkLinks(ctx context.Context, key catalog.PatientKey) error 
 		}
 		beyond := reached(e.to, told, outside)
 		d, found, err := s.strangers(ctx, g.members[:1], beyond, e.isTaken())
-		if found && err == nil && e.from != key {
-			// If the message fits the patient whom it named, the stranger came by the curator's link.
-			named, err1 := s.Traits(ctx, e.from)
-			_, isUnproven, err2 := s.strangers(ctx, []catalog.PatientKey{e.from}, beyond, true)
-			found, err = isUnproven || !s.Rule().Knows(named), errors.Join(err1, err2)
+		// If the message fits the patients whom it named, the stranger came by a curator's link.
+		near := reached(e.to, told, func(e edge) bool { return outside(e) && (e.byMessage() || e.isTaken()) })
+		if found && err == nil && (e.from != key || len(near) < len(beyond)) {
+			found, err = s.isUnproven(ctx, e.from, near)
 		}
 		if found && err == nil {
 			if err = s.Raise(ctx, d); err == nil {
@@ -380,6 +379,20 @@ func (s *Service) checkLinks(ctx context.Context, key catalog.PatientKey) error 
 		}
 	}
 	return nil
+}
+
+// isUnproven reports whether the known descriptions fail to show that a patient and some others are one person.
+func (s *Service) isUnproven(ctx context.Context, key catalog.PatientKey, others []catalog.PatientKey) (bool, error) {
+	own, err := s.Traits(ctx, key)
+	rule, isProven := s.Rule(), false
+	for i := 0; i < len(others) && err == nil; i++ {
+		var other catalog.Traits
+		if other, err = s.Traits(ctx, others[i]); rule.Conflict(own, other) {
+			return true, err
+		}
+		isProven = isProven || rule.Knows(own) && rule.Knows(other) && rule.Same(own, other)
+	}
+	return !isProven, err
 }
 
 // reached returns a patient, and those to whom some of the edges lead from there.

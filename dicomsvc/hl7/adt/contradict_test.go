@@ -169,3 +169,17 @@ func TestAnUpdateWithAPriorIDRaisesAQuestion(t *testing.T) {
 	s.send("A08", "PID|||2||Nord^Nina||19400302", "MRG|1")
 	s.wantDoubts(identity.OtherPatient)
 }
+
+func TestACuratorsWrongLinkCutsNoRightOne(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.image("1", "Nord^Nina", "19400302")
+	s.image("1@EAST", "Sued^Sam", "19600405")
+	s.send("A24", "PID|||1", "PID|||2^^^CLINIC")
+	_, err := s.cfg.Identity.Link(s.ctx, catalog.Principal{}, identity.Change{Patient: key("1"), Other: key("1@EAST"), Why: "a mistake"})
+	s.must(err)
+	s.image("2@CLINIC", "Nord^Nina", "19400302")
+	s.must(s.cfg.Identity.Check(s.ctx))
+	s.wantLinked("1", "2@CLINIC", "1@EAST")
+	s.wantDoubts()
+}
