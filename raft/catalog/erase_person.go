@@ -267,8 +267,12 @@ func (e *erasure) hasChanged(study *studyRow) (bool, error) {
 		return true, nil
 	}
 	if e.merged && e.hasVerdicts() { // the merge may have ended a doubt, as if the study were the patient's
-		if c, err := e.rulings().claim(study); err != nil || !c.Moved() && c.Doubt.Kind == 0 && e.mayFollow(c.Doubt.At, e.r.At) {
+		c, err := e.rulings().claim(study)
+		if err != nil || !c.Moved() && c.Doubt.Kind == 0 && e.mayFollow(c.Doubt.At, e.r.At) {
 			return true, e.fault(err)
+		}
+		if e.isMergedAway && c.Moved() && c.Named != e.r.Patient { // only the merge makes that ID the patient's
+			return true, nil
 		}
 	}
 	same, err := e.rulings().samePerson(was.patient, likenessOf(was.names, was.patientSet), study)

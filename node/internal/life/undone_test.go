@@ -29,6 +29,7 @@ func TestDecisionsThatChangeLater(t *testing.T) {
 			w.eraseAStudyWithAMovedReport, w.reportUnderAMergeWithAMobileStudy, w.importUnderTwoMerges,
 			w.scanABareStudyUnderAMergedID, w.importIntoAMovedMobileStudy, w.sendALetterWithAnotherIssuer,
 			w.importUnderAMoveToANewID, w.sendALetterUnderAMove, w.moveAwayTheStudyOfALinkedDuplicate,
+			w.moveAMistypedStudyToTheSurvivor,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("%s: %s", failed.rule, failed.detail)
@@ -387,4 +388,17 @@ func (w *world) moveAwayTheStudyOfALinkedDuplicate() {
 			fail(lost, "%s is not proposed as a duplicate of %s", second, linked)
 		}
 	})
+}
+
+// The erasure names a study that was typed under the patient's ID. Its own person then gets it by a move.
+func (w *world) moveAMistypedStudyToTheSurvivor() {
+	p, other := w.newcomer("WILLOW", "WANDA", "19520304"), w.newcomer("YEW", "YVONNE", "19770809")
+	own := w.scanned(p.home, p.exactly())
+	w.scanned(other.home, other.exactly())
+	mistyped := w.scanned(p.home, other.exactly())
+	id := w.request(object{"kind": "erase", "patient": p.home.String(), "studies": []string{own.uid, mistyped.uid}})
+	w.mergeByHand(p.home, other.home)
+	w.moveTo(mistyped, other.home)
+	w.approve(id)
+	w.wantUnder(mistyped.uid, other.home)
 }
