@@ -70,7 +70,12 @@ func (o Orders) of(ctx context.Context, r *catalog.Reader, study string, refs ca
 			day, _ := time.Parse("20060102", startOf(entry))
 			claim, failed := r.Claim(ctx, study)
 			err = cmp.Or(err, failed)
-			return !isRecent(day) || !o.sharesIssuer(entry, number, claim.Named, claim.Patient)
+			patients := []catalog.PatientKey{claim.Named}
+			// A merge into another hospital's ID does not make the number one of that hospital.
+			if entry.String(dicom.PatientID) == claim.Patient.ID {
+				patients = append(patients, claim.Patient)
+			}
+			return !isRecent(day) || !o.sharesIssuer(entry, number, patients...)
 		}), failed)
 	}
 	return byUID, named, unlessNotFound(err)

@@ -38,6 +38,7 @@ var acts = []act{
 	{"replay", 1, (*world).replay}, {"label", 4, (*world).label},
 	{"bring a disc", 2, (*world).bringDisc}, {"link", 6, (*world).link}, {"unlink", 1, (*world).unlink}, {"change an ID", 1, (*world).changeID},
 	{"give an issuer", 1, (*world).giveIssuer}, {"use a temporary ID again", 3, (*world).reuseID}, {"annotate", 2, (*world).mark},
+	{"send again", 4, (*world).sendAgain}, {"scan two orders as one", 2, (*world).scanGrouped}, {"scan with a device's rules", 3, (*world).scanWithRules},
 	{"kill or start a node", 1, (*world).killOrStart}, {"cut off a site", 1, (*world).cutOff},
 }
 
@@ -161,7 +162,11 @@ func obr(s *study, status string) string {
 }
 
 func (w *world) order() *study {
-	p := w.somebody(every)
+	w.orderFor(w.somebody(every))
+	return nil
+}
+
+func (w *world) orderFor(p *person) *study {
 	s := w.newStudy(p, p.home)
 	s.ordered = true
 	w.tell("%s orders %s as %s for %s.", p.home.issuer, s, s.accession, p)
@@ -174,7 +179,7 @@ func (w *world) order() *study {
 	if a := w.ask(root, fmt.Sprint("POST /dicom-web/workitems?2.25.99", w.next()), []object{workitem}); a.code != http.StatusCreated {
 		fail("a proper request is refused", "the workitem: %d %s", a.code, a.text)
 	}
-	return nil
+	return s
 }
 
 func (w *world) waiting() []*study {
@@ -217,7 +222,7 @@ func (w *world) report() *study {
 		kind, segments[1] = "MDM^T02", fmt.Sprintf("TXA|1|DI||||||||||D%d|||%s||AU", w.next(), s.accession)
 	}
 	for _, earlier := range s.items { // a link shows only the current version
-		earlier.replaced = earlier.replaced || earlier != it && earlier.about != nil && !earlier.isDocument && !it.isDocument
+		earlier.replaced = earlier.replaced || earlier != it && earlier.about != nil && !earlier.isSecond && !earlier.isDocument && !it.isDocument
 	}
 	w.tell("%s reports by %s on %s of %s: %s.", s.typed.issuer, kind, s.accession, s.person, it.token)
 	if w.message(s.typed.issuer, kind, append(segments, "OBX|1|TX|||"+it.token+"||||||F")...); early {
@@ -533,7 +538,9 @@ func (w *world) cutOff() *study {
 	w.tell("The site of %s is cut off.", w.desk.Name)
 	w.ring.Net.Isolate("a")
 	s := w.scanAs(w.newStudy(p, one(w, []*chart{p.home, other.home})))
-	w.eventually(func() { w.checkPatient(s.typed, s) })
+	if !s.torn() { // the model learns from the ring's questions what becomes of a torn study
+		w.eventually(func() { w.checkPatient(s.typed, s) })
+	}
 	w.tell("The site is back.")
 	w.ring.Net.Heal()
 	w.workAt(w.desk)

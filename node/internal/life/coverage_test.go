@@ -76,7 +76,7 @@ func doors() (names []string) {
 }
 
 func checkCoverage(t *testing.T, seen map[string]bool, routes []admin.Route) {
-	wanted := append(doors(), "a routed study", "a rendered image", "a whole erasure", "a study under the receiver's own ID")
+	wanted := append(doors(), "a routed study", "a trusted resend", "a rendered image", "a whole erasure", "a study under the receiver's own ID")
 	for _, a := range slices.AppendSeq(slices.Clone(acts), maps.Values(disasters)) {
 		wanted = append(wanted, a.name)
 	}

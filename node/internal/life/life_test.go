@@ -72,6 +72,7 @@ func play(t *testing.T, seed uint64, steps []step) *outcome {
 			w.end()
 			if seed == 1 {
 				w.useMobile()
+				w.await("the route has sent a study", func() bool { w.deliver(); return w.seen["a routed study"] })
 				w.noteDoors()
 			}
 		})
@@ -95,7 +96,7 @@ func (w *world) explain(f *failure) {
 	}
 	for _, uid := range slices.Compact(slices.Sorted(slices.Values(uids))) {
 		if c, err := w.desk.Node().Catalog().Claim(w.ctx, uid); err == nil {
-			f.detail += fmt.Sprintf("\n%s came as %v %v, is filed as %v %v, and is doubted: %v", uid, c.Named, c.Own, c.Patient, c.Filed, c.Doubt.Kind != 0)
+			f.detail += fmt.Sprintf("\n%s came as %v %v, is filed as %v %v, and has the doubt %v", uid, c.Named, c.Own, c.Patient, c.Filed, c.Doubt.Kind)
 			for _, r := range must(w.desk.Node().Catalog().PatientCorrections(w.ctx, c.Named)) {
 				f.detail += fmt.Sprintf("; %v to %v %v", r.Kind, r.To, catalog.TraitsOf(r.PatientAttributes))
 			}

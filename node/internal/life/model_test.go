@@ -66,6 +66,8 @@ func (c *chart) now() *chart {
 
 type study struct {
 	uid, accession, date string
+	// grouped is the number of a second order, and description that of the served resend.
+	grouped, description string
 	// person lay in the scanner, and typed is the ID that the images have.
 	person   *person
 	typed    *chart
@@ -132,6 +134,11 @@ type item struct {
 	chart *chart
 
 	site string
+	// sender is the scanner that has sent the image, and sent its data set.
+	sender string
+	sent   []byte
+	// isSecond is set for the report on a grouped study's second order.
+	isSecond bool
 
 	// asked is set while the archive asks about an image that a wrong merge has given to its study's patient.
 	rejected, replaced, isImage, isDocument, asked bool

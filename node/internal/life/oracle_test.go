@@ -20,6 +20,7 @@ import (
 var (
 	studyUID = regexp.MustCompile(`2\.25\.(\d{30,}|77\d{4})`)
 	token    = regexp.MustCompile(`MARK\d{4}`)
+	take     = regexp.MustCompile(`TAKE\d+`)
 	traits   = regexp.MustCompile(`"traits":{.*?}`)
 )
 
@@ -247,6 +248,9 @@ func (w *world) checkDeliveries() {
 			r.may, r.must = r.may || g.may(), r.must || g.must()
 		}
 		own := where(files, func(file string) bool { return token.MatchString(file) && w.items[token.FindString(file)].study == s })
+		if slices.ContainsFunc(own, func(file string) bool { return !strings.Contains(file, "ARCHIVE") }) {
+			fail("a rule does not apply", "the clinic gets %s without its station", s)
+		}
 		w.judge(r, s, door{"a send of @", true, true}, strings.Join(own, "DICM"))
 	}
 	w.checkFiling(hospitals[0], clinic)
@@ -264,7 +268,7 @@ func (w *world) checkResearch(research string) {
 }
 
 // rounds are the checks of the whole archive. One follows some of the acts, and all end a story.
-var rounds = []func(*world){(*world).checkQuestions, (*world).checkIDs, (*world).checkWorklists, (*world).checkAudit, (*world).checkPatients, (*world).checkLabels}
+var rounds = []func(*world){(*world).checkQuestions, (*world).checkIDs, (*world).checkWorklists, (*world).checkAudit, (*world).checkPatients, (*world).checkLabels, (*world).checkResends}
 
 // checkIDs wants every study listed under its ID, in DICOMweb and in the console.
 func (w *world) checkIDs() {

@@ -64,7 +64,7 @@ func (w *world) triage() {
 		}
 		s := w.studies[slices.IndexFunc(w.studies, func(s *study) bool { return s.uid == q.Study })]
 		switch {
-		case s.mistyped() || s.torn() || s.mixed():
+		case s.mistyped() || s.torn() || s.mixed() && (q.Kind != "identity" || s.said.proves(s.person)):
 		case s.split && q.SOPInstanceUID != "" && w.confused(s.person): // a wrong merge reopens the question that the split answered
 		case w.mayAsk && w.endsByItself(q):
 		case q.Kind == "identity" && !s.said.proves(s.person):

@@ -206,11 +206,20 @@ func image(it *item, said description, c *chart) *dicom.Dataset {
 }
 
 func (w *world) store(it *item, said description, c *chart) {
-	w.associate(cmp.Or(c.issuer, mobile), ctImage, func(client *dimse.Client) {
-		data := bytes.NewReader(encode(image(it, said, c)))
-		r, err := client.Store(w.ctx, dimse.StoreArgs{SOPClass: ctImage, SOPInstance: it.series + ".1", Syntax: dicom.ExplicitVRLittleEndian, Data: data})
-		if err != nil || r.Status != 0 {
-			fail("care stops", "the store is answered with %04X, %v", r.Status, err)
-		}
+	file := image(it, said, c)
+	if it.study.grouped != "" {
+		dicom.SetItems(file, dicom.RequestAttributesSequence, dicom.ItemWith(dicom.AccessionNumber, it.study.accession), dicom.ItemWith(dicom.AccessionNumber, it.study.grouped))
+	}
+	it.sender, it.sent = cmp.Or(c.issuer, mobile), encode(file)
+	if got := w.storeAs(it.sender, file); got != 0 {
+		fail("care stops", "the store is answered with %04X", got)
+	}
+}
+
+func (w *world) storeAs(title string, file *dicom.Dataset) (status uint16) {
+	w.associate(title, ctImage, func(client *dimse.Client) {
+		args := dimse.StoreArgs{SOPClass: ctImage, SOPInstance: file.String(dicom.SOPInstanceUID), Syntax: dicom.ExplicitVRLittleEndian, Data: bytes.NewReader(encode(file))}
+		status = must(client.Store(w.ctx, args)).Status
 	})
+	return status
 }

@@ -195,6 +195,7 @@ func (w *world) setUp() {
 	}
 	w.approve(w.request(object{"kind": "set limits", "per_day": 1000}))
 	w.do(root, "POST /routes", object{"name": "research", "when": "true", "to": "RESEARCH", "profile": "basic"})
+	w.addRules()
 	w.do(root, "POST /providers", object{
 		"name": "portal", "secret": "secret", "oidc": object{"issuer": "http://" + outsideAddress, "client_id": "osteon"},
 		"groups": []object{{"group": "staff", "grant": object{"role": "clinician"}}},
@@ -205,7 +206,7 @@ func (w *world) setUp() {
 }
 
 func (w *world) register(title, issuer string) {
-	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true}
+	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true, "corrects_own": title == hospitals[1]}
 	if issuer != "" {
 		ae["foreign_prefix"] = "X"
 	}
