@@ -104,6 +104,7 @@ func TestDCMTKRuleRefuses(t *testing.T) {
 		"--from|CT1|--replace|PatientID=/(/x/":         "not a regular expression",
 		"--from|CT1|--replace|PatientID=/(a)/$1x/":     "no group $1x",
 		"--from|CT1|--replace|PatientID=":              "wrong form",
+		"--from|CT1|--copy|StudyID=PatientID":          "stay after a move",
 		"--to|CT1|--set|00091001=X":                    "only remove a private",
 		"--from|CT1|--set|TimezoneOffsetFromUTC=+0100": "only for a receiver",
 	} {
@@ -179,6 +180,10 @@ func TestDCMTKCorrectsASideAndAView(t *testing.T) {
 	s.refuses(strings.ReplaceAll(correct+"ViewPosition=ML", " ", "|"), "--instance")
 	s.does(correct + "ImageLaterality=l")
 	s.does(correct + "ViewPosition=ML --instance " + in.series + ".2")
+	plain := examOf(t, 2, annRoe)
+	s.send(2, 1, annRoe)
+	s.sendAs("CT1", s.files(2, 2, 2, annRoe, dicom.ImageLaterality, "R"))
+	s.refuses("study|correct|"+plain.study+"|--series|"+plain.series+"|--reason|checked|--set|ImageLaterality=L", "--instance")
 	var got []string
 	for _, d := range s.get("CT1", in.study) {
 		got = append(got, d.String(dicom.ImageLaterality)+d.String(dicom.ViewPosition))
@@ -187,4 +192,34 @@ func TestDCMTKCorrectsASideAndAView(t *testing.T) {
 	if !slices.Equal(got, []string{"LCC", "LML"}) || strings.Count(found, "(Pending)") != 1 {
 		t.Errorf("the files have %v, and the query finds %s", got, found)
 	}
+}
+
+func TestDCMTKRuleKeepsWhatItDoesNotName(t *testing.T) {
+	s := newShift(t, "")
+	s.send(9, 1, annRoe)
+	s.rule("tidy", "--from", "CT1", "--set", "IssuerOfPatientID=N", "--replace", "AccessionNumber=/^0+//")
+	requests := []*dicom.Dataset{dicom.ItemWith(dicom.AccessionNumber, "G2")}
+	values := []any{dicom.Allergies, "IODINE", dicom.PatientComments, "DEAF", dicom.AccessionNumber, "001", dicom.RequestAttributesSequence, requests}
+	study := s.send(1, 1, "A1 SCANNER1 ROE^ANN^MARIE 19700101 F", values...)
+	s.awaitCorrections("tidy", 2)
+	if d := s.get("CT1", study)[0]; d.String(dicom.IssuerOfPatientID) != "N" || d.String(dicom.Allergies) != "IODINE" || d.String(dicom.PatientComments) != "DEAF" {
+		t.Errorf("the file has %v", d)
+	}
+	s.report("G2")
+	s.awaitReports(study, 1)
+}
+
+func TestDCMTKRuleAndAResend(t *testing.T) {
+	s := newShift(t, "--corrects-own")
+	s.rule("tidy", "--from", "CT1", "--set", "IssuerOfPatientID=N", "--replace", "AccessionNumber=/^0+//")
+	const own = "A1 SCANNER1 ROE^ANN 19700101 F"
+	pixels := []any{dicom.PixelData, []byte("same")}
+	study := s.send(1, 1, own, append(pixels, dicom.AccessionNumber, "001")...)
+	s.awaitCorrections("tidy", 2)
+	s.send(1, 1, own, append(pixels, dicom.AccessionNumber, "002", dicom.PatientName, "ROE^ANN^MARIE")...)
+	if made := s.resolve("serve"); !strings.Contains(fmt.Sprint(made.Touched.Consequences), "rule") {
+		t.Errorf("the answer does not say that the rule's value is replaced: %+v", made)
+	}
+	s.wantEverywhere(study, 1, dicom.PatientName, "ROE^ANN^MARIE")
+	s.wantEverywhere(study, 1, dicom.IssuerOfPatientID, "N")
 }

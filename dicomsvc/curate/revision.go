@@ -138,6 +138,7 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 		return err
 	}
 	var disputed []string
+	var overrules bool
 	add := func(c *change, made catalog.Correction) (err error) {
 		for tag := range c.tags {
 			if c.disputed[tag] && c.isAmended {
@@ -148,8 +149,11 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 			}
 		}
 		if len(c.agreed()) > 0 {
-			made.Attributes, err = c.encode(nil)
-			d.with = append(d.with, made)
+			var isRuled bool
+			if isRuled, err = catalog.HasRuled(ctx, v.service.catalog.Reader, made.Study, made.Series, c.agreed()); err == nil {
+				made.Attributes, err = c.encode(nil)
+			}
+			d.with, overrules = append(d.with, made), overrules || isRuled
 		}
 		return err
 	}
@@ -165,7 +169,11 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 		d.warnings = append(d.warnings, "The images now disagree on these attributes, and searches keep the earlier value: "+
 			strings.Join(slices.Compact(disputed), ", ")+".")
 	}
-	d.isPlain = v.isSamePerson && len(disputed) == 0
+	if overrules {
+		d.warnings = append(d.warnings, "The new values replace those of a rule for the device, and the rule does not apply again. "+
+			"Check them, and use osteon study correct if they need the rule's repair.")
+	}
+	d.isPlain = v.isSamePerson && len(disputed) == 0 && !overrules
 	return cmp.Or(err, v.addMove(ctx, d))
 }
 
@@ -198,7 +206,8 @@ func (v *revision) addMove(ctx context.Context, d *Decision) error {
 	}
 	study, err1 := s.catalog.Study(ctx, uid)
 	verdict, err2 := s.verdict(ctx, uid)
-	if err := cmp.Or(err1, err2); err != nil {
+	claim, err3 := s.catalog.Claim(ctx, uid)
+	if err := cmp.Or(err1, err2, err3); err != nil {
 		return err
 	}
 	to := v.named[0]
@@ -211,7 +220,10 @@ func (v *revision) addMove(ctx context.Context, d *Decision) error {
 		isRight, err2 = v.isWhollyOf(ctx, uid, to)
 		err = cmp.Or(err1, err2)
 	case isRight:
-		isRight = to.PatientKey == study.PatientKey && verdict.Kind == 0
+		if claim.Doubt.Move != [16]byte{} && !claim.Moved() { // a rule has replaced the ID that the device sends
+			move.To = claim.Named
+		}
+		isRight = move.To == study.PatientKey && verdict.Kind == 0
 		move.PatientAttributes, err = v.patient.encode(study.PatientAttributes)
 	}
 	if isRight {
@@ -219,6 +231,8 @@ func (v *revision) addMove(ctx context.Context, d *Decision) error {
 	} else if stray >= 0 {
 		d.warnings = append(d.warnings, "The study keeps its patient, because not all of it is plainly the other person's. "+
 			"Quality control asks about these images next.")
+	} else {
+		d.warnings = append(d.warnings, "The study keeps the name, birth date and sex that it has. Use osteon patient correct to change them.")
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -87,8 +88,17 @@ func (m mover) requireSamePerson(ctx context.Context, d *Decision) (err error) {
 	if !catalog.RuleOf(m.catalog).Same(own, known) {
 		return fmt.Errorf("%w: the patient who has that ID may be another person; decide with osteon study move", status.ErrConflict)
 	}
-	if own != known && known.Name != "" {
-		d.PatientAttributes, err = encodeTraits(catalog.Traits{Name: known.Name, BirthDate: cmp.Or(known.BirthDate, own.BirthDate), Sex: cmp.Or(known.Sex, own.Sex)})
+	if own == known || known.Name == "" {
+		return nil
 	}
+	set, err := dicom.Decode(d.PatientAttributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil {
+		return err
+	}
+	set.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192") // as are all attributes in the catalog
+	set.SetStrings(dicom.PatientName, known.Name)
+	set.SetStrings(dicom.PatientBirthDate, cmp.Or(known.BirthDate, own.BirthDate))
+	set.SetStrings(dicom.PatientSex, cmp.Or(known.Sex, own.Sex))
+	d.PatientAttributes, err = set.Encode(nil, dicom.ExplicitVRLittleEndian)
 	return err
 }

@@ -47,8 +47,8 @@ func seriesValues(ctx context.Context, s *Service, d *Decision) ([]byte, error) 
 	return set.Encode(nil, dicom.ExplicitVRLittleEndian)
 }
 
-// checkSides compares a correction with the headers of its images. It stops at the first image that
-// has neither a side nor a view, so it reads little of a long series.
+// checkSides compares a correction with the headers of its images. For Laterality alone it stops at
+// the first image without a side, so it reads little of a long series.
 func checkSides(ctx context.Context, s *Service, d *Decision) error {
 	side, setsSide := d.Values["Laterality"]
 	_, setsImageSide := d.Values["ImageLaterality"]
@@ -76,7 +76,7 @@ func checkSides(ctx context.Context, s *Service, d *Decision) error {
 			first = header
 		}
 		switch {
-		case own == "" && header.String(dicom.ViewPosition) == "":
+		case own == "" && !setsImageSide && !setsView:
 			return nil
 		case setsSide && !setsImageSide && side != "" && own != "" && own != side:
 			return fmt.Errorf("%w: viewers show the images' ImageLaterality, which names another side; correct that too", status.ErrMalformed)

@@ -296,3 +296,12 @@ func TestCorrectionsApplyFirstAndLeaveNoTrace(t *testing.T) {
 		t.Errorf("got %+v and %q", out.Outcome, b.Bytes())
 	}
 }
+
+func TestAReceiversEditsCannotCopyANameIntoACleanObject(t *testing.T) {
+	t.Parallel()
+	o, edits := encoded(ct(dicom.PatientName, "SECRET^ANN"), explicit), []dicom.Edit{{Action: dicom.EditCopy, Attribute: "Manufacturer", From: "PatientName"}}
+	stored := corrected{&memory{b: o.body}, &transform.Correction{Change: new(catalog.Amendment), Study: "1.9.5", Instance: "1.9.6", Rules: &edits}}
+	if got := must(cleaner(Profile{}).Object(t.Context(), stored, Request{From: explicit})).Header.String(dicom.Manufacturer); strings.Contains(got, "SECRET") {
+		t.Errorf("the manufacturer is %q", got)
+	}
+}

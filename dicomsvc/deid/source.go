@@ -54,7 +54,10 @@ func readSource(o transform.Stored, syntax string) (*source, error) {
 		err = s.scanStream()
 	}
 	if err == nil && correction != nil {
-		err = correction.Apply(s.set)
+		// A receiver's edits could hide a device from its mask, or copy a name to a kept attribute.
+		plain := *correction
+		plain.Rules = nil
+		err = plain.Apply(s.set)
 	}
 	return s, err
 }

@@ -265,6 +265,8 @@ func (r *deviceRule) checkEdit(i int) error {
 		return source == to && levelOf(target) == 0
 	}):
 		return invalid("the rule also copies this attribute into single objects, which would get the new value; leave one of the two out")
+	case isInbound(r) && levelOf(from) == catalog.LevelPatient && levelOf(to) > catalog.LevelPatient:
+		return invalid("a patient's value in the study or the series would stay after a move to another patient; copy it for a receiver")
 	case e.Action == dicom.EditSet:
 		return e.Apply(&dicom.Dataset{}, transform.WrongValue)
 	case e.Action != dicom.EditReplace:

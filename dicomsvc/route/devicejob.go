@@ -100,7 +100,7 @@ func (d *Devices) correct(ctx context.Context, rules []*deviceRule, c catalog.Ch
 	}
 	arrival := first.Located().Instance
 	rules = slices.DeleteFunc(slices.Clone(rules), func(r *deviceRule) bool {
-		return !isInbound(r) || r.From != arrival.CallingAE || arrival.ReceivedAt.Before(since) || r.isLaterThan(c)
+		return !isInbound(r) || r.From != arrival.CallingAE || arrival.ReceivedAt.Before(since) || r.isLaterThan(c, arrival)
 	})
 	if len(rules) == 0 {
 		return nil
@@ -124,9 +124,11 @@ func (d *Devices) correct(ctx context.Context, rules []*deviceRule, c catalog.Ch
 	return nil
 }
 
-// isLaterThan reports whether a rule was added after a change. The stored cursor lags, so another node
-// would otherwise apply a new rule to earlier series.
-func (r *deviceRule) isLaterThan(c catalog.ChangeEntry) bool { return c.At.Before(r.Added) }
+// isLaterThan reports whether a rule was added after a change, or well after its series began. The stored
+// cursor lags, so another node would otherwise apply a new rule to earlier series.
+func (r *deviceRule) isLaterThan(c catalog.ChangeEntry, first catalog.Instance) bool {
+	return c.At.Before(r.Added) || first.ReceivedAt.Before(r.Added.Add(-clockSlack))
+}
 
 // isPatient reports whether the job still waits for a series that it cannot read.
 func (j *deviceJob) isPatient(c catalog.ChangeEntry, now time.Time) bool {

@@ -20,9 +20,22 @@ import (
 func (s *Service) Run(ctx context.Context) {
 	const name, reading, correcting = "apply routes", "read the rules", "the rules for devices"
 	jobs, followers := s.cfg.Ring.Jobs(), map[string]*follower{}
+	var failingSince time.Time // of the rules for devices
+	correct := func(ctx context.Context) error {
+		err := s.devices.follow(ctx)
+		if err == nil {
+			failingSince = time.Time{}
+		} else if failingSince.IsZero() {
+			failingSince = s.cfg.Now()
+		}
+		return err
+	}
 	step := func(ctx context.Context) error {
 		if s.devices != nil { // first, so that routes see and send the corrected values
-			jobs.Try(ctx, job.Part(name, correcting), func() error { return s.devices.follow(ctx) })
+			jobs.Try(ctx, job.Part(name, correcting), func() error { return correct(ctx) })
+		}
+		if !failingSince.IsZero() && s.cfg.Now().Sub(failingSince).Abs() < routesWaitFor {
+			return nil
 		}
 		rules, err := s.rules(ctx)
 		jobs.Report(ctx, job.Part(name, reading), err) // a backoff would delay the readable rules

@@ -19,6 +19,10 @@ const (
 	seenMax = 10_000
 	// unreadableFor is how long a series that cannot be read holds up the rules for later ones.
 	unreadableFor = time.Minute
+	// routesWaitFor is how long routes wait while the rules for devices cannot be applied.
+	routesWaitFor = 5 * time.Minute
+	// clockSlack allows for the clock of the node that has received a series.
+	clockSlack = 10 * time.Minute
 
 	nameBytesMax = 64
 	urlBytesMax  = 2048

@@ -157,7 +157,8 @@ func (c *Correction) edits() (to *dicom.Dataset, remove func(dicom.Tag) bool, er
 	to.SetStrings(dicom.StudyInstanceUID, c.Study)
 	to.SetStrings(dicom.SOPInstanceUID, c.Instance)
 	return to, func(tag dicom.Tag) bool {
-		return c.Change.NewPatient && ofPatient(tag) || c.Change.NewStudy && slices.Contains(ofStudy, tag)
+		stays := c.Change.IsSamePerson && dicom.IndexedLevel(tag) != int(catalog.LevelPatient)
+		return c.Change.NewPatient && ofPatient(tag) && !stays || c.Change.NewStudy && slices.Contains(ofStudy, tag)
 	}, nil
 }
 

@@ -94,7 +94,7 @@ func (id *identity) giveTo(r *CorrectionRecord) {
 	} else {
 		id.onTop, id.set = false, r.PatientAttributes
 	}
-	id.patient, id.replaced = r.To, true
+	id.patient, id.replaced, id.reassigned = r.To, true, id.reassigned || !r.IsAutomatic()
 	if _, named := findAttribute(r.PatientAttributes, dicom.PatientName); named || !r.KeepOwn {
 		id.renamed, id.names = true, r.names
 	}

@@ -351,6 +351,8 @@ type identity struct {
 	study    []byte    // what was corrected of the study
 	at       time.Time // of the latest of these corrections
 	byPerson bool      // a person has merged or corrected the ID that the study came with
+	// reassigned is set if a move or a merge is not automatic.
+	reassigned bool
 }
 
 // note remembers when something was decided.

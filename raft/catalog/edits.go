@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -67,4 +68,33 @@ const (
 // so the checks of identity treat the study as if it had come that way. Edition 7 brought both kinds.
 func (r *CorrectionRecord) IsAutomatic() bool {
 	return r.By.Kind == PrincipalSystem && (strings.HasPrefix(r.Why, RuleReason) || strings.HasPrefix(r.Why, ResendReason))
+}
+
+// ruledSet returns the attributes that rules for devices have given to a study, or to one of its series.
+func (c rulings) ruledSet(target []byte) (set []byte, err error) {
+	list, err := c.of(target)
+	for _, r := range list {
+		if r.IsAutomatic() && strings.HasPrefix(r.Why, RuleReason) {
+			set = overlaid(set, r.Attributes)
+		}
+	}
+	return set, err
+}
+
+// HasRuled reports whether a rule in force has set one of some attributes of a study or, if a series is
+// given, of that series.
+func HasRuled(ctx context.Context, r *Reader, study, series string, tags []dicom.Tag) (has bool, err error) {
+	target := appendStudyTarget(nil, study)
+	if series != "" {
+		target = appendSeriesTarget(nil, seriesName{study, series})
+	}
+	err = r.read(ctx, func(v *view) error {
+		set, err := v.rulings().ruledSet(target)
+		has = slices.ContainsFunc(tags, func(tag dicom.Tag) bool {
+			_, ok := findAttribute(set, tag)
+			return ok
+		})
+		return err
+	})
+	return has, err
 }

@@ -31,6 +31,7 @@ type OrderRefs struct {
 	UIDs   []string
 	Steps  []StepRef
 	// IsCorrected is set if a correction has changed Own. Former is then the number that it came with.
+	// The number that a rule for a device gives counts as sent.
 	IsCorrected bool
 	Former      string
 	// Modalities and Images describe its series, without reports and other notes.
@@ -101,10 +102,14 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 	if err := firstError(err1, err2); err != nil {
 		return o, err
 	}
-	if former := textOf(was.set, dicom.AccessionNumber); former != o.Own.Number {
-		id, err := v.rulings().identity(study.uid, was.patient)
-		if o.IsCorrected, o.Former, o.Arrived = true, former, id.at; err != nil {
+	if textOf(was.set, dicom.AccessionNumber) != o.Own.Number {
+		ruled, err1 := v.rulings().ruledSet(appendStudyTarget(nil, study.uid))
+		id, err2 := v.rulings().identity(study.uid, was.patient)
+		if err := firstError(err1, err2); err != nil {
 			return o, err
+		}
+		if former := textOf(overlaid(was.set, ruled), dicom.AccessionNumber); former != o.Own.Number {
+			o.IsCorrected, o.Former, o.Arrived = true, former, id.at
 		}
 	}
 	err := v.eachShown(study.uid, "", func(series *seriesRow) (bool, error) {

@@ -28,6 +28,9 @@ type Amendment struct {
 	// PatientAttributes are what it says then.
 	NewPatient bool
 	PatientKey PatientKey
+	// IsSamePerson limits NewPatient to the attributes that the catalog has. Only the object's own device
+	// has changed the patient, so the allergies and the address still hold.
+	IsSamePerson bool
 	// NewStudy tells the same of the study.
 	NewStudy                                             bool
 	PatientAttributes, StudyAttributes, SeriesAttributes []byte
@@ -300,6 +303,7 @@ func (v *view) amendment(row *seriesRow, home string) (*Amendment, error) {
 			return nil, err
 		}
 		c.NewPatient, c.PatientAttributes, c.StudyAttributes, c.At = id.replaced, id.patients, id.study, id.at
+		c.IsSamePerson = id.replaced && !id.reassigned && home == row.study
 	}
 	if home != row.study {
 		c.NewPatient, c.NewStudy, c.StudyAttributes = true, true, study.studySet

@@ -273,7 +273,7 @@ func (v *view) withPatient(s Shown) (_ Shown, err error) {
 	}
 	own := *cmp.Or(s.Amendment, &Amendment{At: s.Instance.ReceivedAt})
 	s.Amendment, own.NewPatient, own.PatientKey, own.PatientAttributes = &own, s.Whose.renamed, s.Whose.Patient, nil
-	if s.Whose.renamed {
+	if own.IsSamePerson = false; s.Whose.renamed {
 		study, err := v.studyRow(s.StudyInstanceUID)
 		if study == nil || err != nil {
 			return s, err

@@ -93,7 +93,9 @@ func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
 	if err != nil {
 		return e, fmt.Errorf("study of a report: %w", err)
 	}
-	if move != nil {
+	if move != nil && move.IsAutomatic() { // as if the device had sent it so
+		e.stored.PatientKey, e.stored.PatientAttributes = move.To, move.PatientAttributes
+	} else if move != nil {
 		e.move, e.given = hex.EncodeToString(move.ID[:]), catalog.TraitsOf(move.PatientAttributes)
 	}
 	if e.is, err = personOf(e.served); err == nil {

@@ -154,7 +154,7 @@ func (w *rewind) trusted(ctx context.Context) error {
 	err := cmp.Or(err1, err2, err3, err4)
 	for _, family := range []struct{ what, prefix string }{
 		{"HL7 senders", setting.HL7Sender.Prefix()}, {"routes", setting.Route.Prefix()}, {"webhook hosts", setting.WebhookHost.Prefix()},
-		{"alert receivers", setting.AlertReceiver.Prefix()},
+		{"alert receivers", setting.AlertReceiver.Prefix()}, {"rules for devices", setting.DeviceRule.Prefix()},
 		{"DICOMweb servers", setting.WebPeers.Prefix()}, {"retention rules", setting.Retention.Prefix()},
 		{"de-identification profiles", setting.DeidProfile.Prefix()}, {"settings", setting.IdentityProviders.Name()}, {"settings", setting.AuditKeep.Name()},
 	} {
