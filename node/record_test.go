@@ -140,7 +140,7 @@ func TestEveryDoorIsOnRecord(t *testing.T) {
 	all := auditLines(t, client, "")
 	for _, want := range []string{
 		"dimse 127.0.0.1 ae CT1 | store C-STORE [{2.25.1 P }] | stored 2 2",
-		"dimse 127.0.0.1 ae CT1 | query C-FIND [{2.25.1 P }] | success 1 1",
+		"dimse 127.0.0.1 ae CT1 | query C-FIND QueryRetrieveLevel=STUDY, StudyInstanceUID=(hidden) [{2.25.1 P }] | success 1 1",
 		"dimse 127.0.0.1 ae CT1 | retrieve C-GET [{2.25.1 P }] | success 1 2",
 		"dimse 127.0.0.1 ae CT1 | retrieve C-MOVE WS1 [{2.25.1 P }] | instances not sent 1 0",
 		"dimse 127.0.0.1 ae CT1 | retrieve C-MOVE [] | failed with status A702",

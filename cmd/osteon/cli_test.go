@@ -87,6 +87,7 @@ func mask(value any) {
 		}
 		delete(v, "backed_up") // these three appear some time after the start
 		delete(v, "questions")
+		delete(v, "last_heard") // a node notes it in the background
 		delete(v, "restore_proved")
 		if v["uptime"] != nil { // a status: its problems depend on the machine's free space
 			delete(v, "problems")

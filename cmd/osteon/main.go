@@ -65,20 +65,19 @@ type cli struct {
 	Export     exportCmd     `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, as DICOM files, with a DICOMDIR or in a ZIP file, de-identified if asked."`
 	Deidentify deidentifyCmd `cmd:"" group:"Studies and patients" brief:"Set what is anonymized" help:"Manage the de-identification profiles that exports, links, sending and routes use."`
 	Route      routeCmd      `cmd:"" group:"Studies and patients" brief:"Send studies on by rule" help:"Manage the rules that send new studies to other systems, and the queues of their destinations."`
-	Rule       deviceRuleCmd `cmd:"" group:"Studies and patients" brief:"Repair what one device sends" help:"Manage the rules that change or refuse what one device sends or receives."`
 	Migrate    migrateCmd    `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
 	Retention  retentionCmd  `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
 	Erase      eraseCmd      `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
 	Approver   approverCmd   `cmd:"" group:"Studies and patients" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
 
-	AE          aeCmd          `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and fetch studies from another archive."`
-	CA          caCmd          `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS, and export the ring's own service CA."`
-	HL7         hl7Cmd         `cmd:"" name:"hl7" group:"Connect devices" brief:"Connect HIS and RIS" help:"Register the systems that send HL7 messages, see what each message changed, and replay messages."`
-	Worklist    worklistCmd    `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`
-	MPPS        mppsCmd        `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
-	Commitment  commitmentCmd  `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`
-	Queue       queueCmd       `cmd:"" group:"Connect devices" brief:"See and retry deliveries" help:"List, retry and cancel what the ring sends: studies, webhooks, HL7 messages and DICOM notifications."`
-	Conformance conformanceCmd `cmd:"" group:"Connect devices" brief:"Print DICOM conformance" help:"Print the DICOM conformance statement of this version."`
+	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and fetch studies from another archive."`
+	CA         caCmd         `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS, and export the ring's own service CA."`
+	HL7        hl7Cmd        `cmd:"" name:"hl7" group:"Connect devices" brief:"Connect HIS and RIS" help:"Register the systems that send HL7 messages, see what each message changed, and replay messages."`
+	Worklist   worklistCmd   `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`
+	MPPS       mppsCmd       `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
+	Commitment commitmentCmd `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`
+	Queue      queueCmd      `cmd:"" group:"Connect devices" brief:"See and retry deliveries" help:"List, retry and cancel what the ring sends: studies, webhooks, HL7 messages and DICOM notifications."`
+	Rule       deviceRuleCmd `cmd:"" group:"Connect devices" brief:"Repair what a device sends" help:"Manage the rules that change or refuse what one device sends or receives."`
 
 	Login     loginCmd     `cmd:"" group:"People and audit" brief:"Sign in at a remote node" help:"Sign in at the node that --url names. Later commands with that URL use the sign-in."`
 	Logout    logoutCmd    `cmd:"" group:"People and audit" brief:"Sign out" help:"End your session at the node that --url names, and delete the stored sign-in."`
@@ -112,13 +111,14 @@ type cli struct {
 	Rescue  rescueCmd  `cmd:"" group:"Check safety, back up and recover" brief:"Read images without a ring" help:"Rebuild DICOM files from shard files and exported keys, without a running ring."`
 	Recover recoverCmd `cmd:"" group:"Check safety, back up and recover" brief:"Go on after losing quorum" help:"Restart the ring with the remaining nodes after a majority of its voters is permanently lost."`
 
-	Bench      benchCmd      `cmd:"" group:"Tools" brief:"Measure speed, plan size" help:"Measure the speed of Osteon or another DICOM archive, and size the hardware for a new one."`
-	Dev        devCmd        `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`
-	Completion completionCmd `cmd:"" group:"Tools" brief:"Set up shell completion" help:"Print a script that lets your shell complete commands, flags and file names."`
-	Man        manCmd        `cmd:"" group:"Tools" brief:"Write the man pages" help:"Write the man pages to a directory: osteon.1 and one page for each top-level command."`
-	Licences   licencesCmd   `cmd:"" group:"Tools" brief:"Print licences and notices" help:"Print the licences and copyright notices of Osteon and of all software in this program."`
-	Version    versionCmd    `cmd:"" group:"Tools" brief:"Print version and commit" help:"Print the version, and the commit that this program was built from."`
-	Help       helpCmd       `cmd:"" group:"Tools" brief:"Explain a command" help:"Show the help of a command, with its flags and examples."`
+	Bench       benchCmd       `cmd:"" group:"Tools" brief:"Measure speed, plan size" help:"Measure the speed of Osteon or another DICOM archive, and size the hardware for a new one."`
+	Dev         devCmd         `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`
+	Completion  completionCmd  `cmd:"" group:"Tools" brief:"Set up shell completion" help:"Print a script that lets your shell complete commands, flags and file names."`
+	Man         manCmd         `cmd:"" group:"Tools" brief:"Write the man pages" help:"Write the man pages to a directory: osteon.1 and one page for each top-level command."`
+	Licences    licencesCmd    `cmd:"" group:"Tools" brief:"Print licences and notices" help:"Print the licences and copyright notices of Osteon and of all software in this program."`
+	Conformance conformanceCmd `cmd:"" group:"Tools" brief:"Print DICOM conformance" help:"Print the DICOM conformance statement of this version."`
+	Version     versionCmd     `cmd:"" group:"Tools" brief:"Print version and commit" help:"Print the version, and the commit that this program was built from."`
+	Help        helpCmd        `cmd:"" group:"Tools" brief:"Explain a command" help:"Show the help of a command, with its flags and examples."`
 }
 
 // Globals are the flags of every command.

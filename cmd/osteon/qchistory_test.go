@@ -74,19 +74,17 @@ func TestBulkUndoUndoesExactlyThePreview(t *testing.T) {
 func TestBulkUndoReportsRefusalsAndGoesNewestFirst(t *testing.T) {
 	t.Parallel()
 	c, r := newEmptyClinic(t), &testRing{t: t}
+	var last admin.Correction
 	for i := range 3 {
 		if _, err := store(t.Context(), c.node, noiseInstance(1, 1, 1, 1000+100*i, 1)); err != nil {
 			t.Fatal(err)
 		}
-	}
-	r.awaitStatus(c.node, "has indexed every instance", func(s health.Status) bool { return s.Waiting == 0 })
-	c.says("study correct 2.25.1000001 --set AccessionNumber=B --why x", "Changed")
-	var questions []admin.Question
-	var last admin.Correction
-	c.decode(&questions, "qc", "list")
-	for _, q := range questions {
-		c.ahead.Add(int64(time.Second))
-		c.decode(&last, "qc", "resolve", q.ID, "serve", "--why", "x")
+		r.awaitStatus(c.node, "has indexed every instance", func(s health.Status) bool { return s.Waiting == 0 })
+		if c.ahead.Add(int64(time.Second)); i == 0 {
+			c.says("study correct 2.25.1000001 --set AccessionNumber=B --why x", "Changed")
+		} else {
+			c.decode(&last, "qc", "resolve", c.awaitQuestions(1)[0].ID, "serve", "--why", "x")
+		}
 	}
 	c.failsWith(exitPartly, c.confirmedUndo("--until "+last.At.Format(time.RFC3339Nano), 2), "Undid 1 correction.", "Correction 2 stays in force")
 	c.says(c.confirmedUndo("--since 1h", 2), "Undid 2 corrections")

@@ -78,11 +78,13 @@ func (c *Cautions) Of(ctx context.Context, study, series string) (found Caution,
 	if found.Doubted, err = c.Doubted(ctx, study); err != nil {
 		return found, err
 	}
-	if found.Resent, _, err = catalog.Resent(ctx, c.catalog, study); err != nil {
-		return found, err
-	}
-	if found.Missing, err = missing.Count(ctx, c.catalog.Reader, study); err != nil {
-		return found, err
+	if c.catalog != nil {
+		if found.Resent, _, err = catalog.Resent(ctx, c.catalog, study); err != nil {
+			return found, err
+		}
+		if found.Missing, err = missing.Count(ctx, c.catalog.Reader, study); err != nil {
+			return found, err
+		}
 	}
 	r, done, err := c.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
 	if err != nil {

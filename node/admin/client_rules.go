@@ -52,5 +52,5 @@ func (a ruleClient) RemoveDeviceRule(ctx context.Context, name string) error {
 
 // TestDeviceRule tries a rule on past studies, and changes nothing. Errors: ErrUsage, ErrNotFound.
 func (a ruleClient) TestDeviceRule(ctx context.Context, t route.DeviceTrial) (r route.DeviceReport, err error) {
-	return r, a.call(ctx, "POST", "/v1/device-rule-tests", t, &r)
+	return r, a.call(ctx, "POST", "/v1/dry-run/device-rules", t, &r)
 }

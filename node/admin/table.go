@@ -466,7 +466,7 @@ func table(h handlers) []Route {
 		{"GET", "/v1/device-rules", access.Admin, "List the rules for what devices send and receive.", answer(h.rules.devices)},
 		{"POST", "/v1/device-rules", access.Admin, "Check and add a rule for one device.", answerTo(ruleRequestMax, h.rules.addDevice)},
 		{"DELETE", "/v1/device-rules/{name}", access.Admin, "Remove a device's rule. Its corrections stay.", answer(h.rules.removeDevice)},
-		{"POST", "/v1/device-rule-tests", access.Admin, "Try a device's rule on past studies. Nothing is changed.", answerTo(ruleRequestMax, h.rules.testDevice)},
+		{"POST", "/v1/dry-run/device-rules", access.Admin, "Try a device's rule on past studies. Nothing is changed.", answerTo(ruleRequestMax, h.rules.testDevice)},
 		{"GET", "/v1/migrations", access.Observe, "List the migrations with their progress.", answer(h.migrate.list)},
 		{"POST", "/v1/migrations", access.Curate, "Start a migration from another archive, or change a running one.",
 			answerTo(migrationRequestMax, h.migrate.start)},

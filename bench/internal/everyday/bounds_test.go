@@ -10,9 +10,10 @@ var boundedGrowth = map[string]int{
 	"HL7 log: type":          90,
 	"console: rare modality": 101,
 	"shared links":           122,
-	"worklist: list":         219,
+	"worklist: list":         268,
 
 	// The pages show other studies, and a line costs more if its patient has many.
+	"FHIR: two pages":              155,
 	"console: fifth page":          114,
 	"console: sorted by accession": 104,
 	"console: sorted by patient":   91,

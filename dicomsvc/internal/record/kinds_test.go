@@ -178,7 +178,8 @@ func TestEveryKindFollowsItsOwnerAndExpires(t *testing.T) {
 		w.must(w.store.Expire(w.Context(), w.node.Clock.Now()))
 		for _, kind := range record.Kinds() {
 			gone := w.sample(erika, kind).Number == 0 && before[kind][0] != 0
-			if expires := kind.Rules.Expiry == record.Expires; gone != expires && (expires || kind.Rules.Erasure != record.GoesWithMain) {
+			isNeeded := kind.Name == "marks of incomplete studies" // while the study lacks its image
+			if expires := kind.Rules.Expiry == record.Expires && !isNeeded; gone != expires && (expires || kind.Rules.Erasure != record.GoesWithMain) {
 				w.Errorf("%s: gone is %t, but the rule is %q", kind.Name, gone, kind.Rules.Expiry)
 			}
 		}

@@ -42,7 +42,7 @@ export default function render({ query, signal }) {
     about,
     h("h2", null, "Recent calls"),
     may("audit")
-      ? load(signal, (options) => get("/api/v1/audit", { ...options, query: { user: title, page_size: recordsMax } }), callTable)
+      ? load(signal, (options) => get("/api/v1/audit", { ...options, query: { user: title, "page-size": recordsMax } }), callTable)
       : note("Calls can name patients, so only admins and auditors see them."),
     h("h2", null, "Refused calls"),
     refusedCalls(signal, title),
