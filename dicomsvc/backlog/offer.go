@@ -429,6 +429,8 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 		return nil, err
 	case l.EndsRejection(item.ReceivedAt) && !item.ReceivedAt.Equal(l.Instance.ReceivedAt), // else it is no second arrival, and ends nothing
 		!l.Served && l.Rejected == 0 && item.ReceivedAt.After(l.Instance.ReceivedAt): // its sender may take a change back
+		// A second copy looks spooled. Its copy at a third site would be passed on for ever.
+		item.Spooled = l.State != catalog.VersionSealed && q.onOneSite(union(l.Holders, item.Holders))
 		if l.State == catalog.VersionSealed {
 			err = q.releaseSealed(ctx, v)
 		}
