@@ -167,7 +167,7 @@ test("quality control shows two versions side by side and takes an answer", asyn
   await eventually("the question is open", async () => (await ask(page, "/api/v1/qc")).length === 1);
   await visit(page, "/qc");
   await shot(page, "qc");
-  await page.getByRole("row", { name: /Okafor, Ada/ }).getByRole("link", { name: "Two versions of one image" }).click();
+  await page.getByRole("row", { name: /Okafor, Ada/ }).getByRole("link", { name: "A study was sent again" }).click();
   await page.getByRole("row", { name: /Image comments/ }).waitFor();
   assert.deepEqual(await page.locator("mark").allTextContents(), ["left", "right"]);
   assert.equal(await page.getByRole("button", { name: /Delete/ }).count(), 0);

@@ -55,9 +55,12 @@ test("the CT cannot send", async (t) => {
   await shows(page, "The device asked for something that it may not do.");
   await checkAccessible(page);
   await shot(page, "device-refused");
-  await page.getByRole("button", { name: "Edit CT1" }).click();
+  await page.getByRole("row", { name: /may not do/ }).getByRole("button", { name: "Edit CT1" }).click();
   await page.getByRole("dialog").getByRole("checkbox", { name: /^Send images/ }).check();
-  await page.getByRole("dialog").getByRole("button", { name: "Save" }).click();
+  await page.getByRole("button", { name: "Review changes" }).click();
+  assert.ok(await device("echoscu", "CT1", []), "the device goes on calling meanwhile");
+  await page.getByLabel("Reason").fill("it is a scanner");
+  await page.getByRole("button", { name: "Save changes" }).click();
   await eventually("the CT sends", () => device("storescu", "CT1", files));
   await shows(page, "Open the study");
 });

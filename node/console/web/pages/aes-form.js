@@ -76,8 +76,10 @@ function confirmEdit(before, after) {
     }),
     verb: "Save changes",
     async apply(reason) {
-      requireUnchanged(before.title, before, (await get("/api/v1/ae"))?.find(({ title }) => title === before.title));
-      const record = { ...after, source: undefined, replace: true }; // only answers have a source
+      const now = (await get("/api/v1/ae"))?.find(({ title }) => title === before.title);
+      const answered = { source: undefined, last_heard: undefined }; // these are no settings
+      requireUnchanged(before.title, { ...before, ...answered }, now && { ...now, ...answered });
+      const record = { ...after, ...answered, replace: true };
       await post("/api/v1/ae", record, { reason });
       toast(`${before.title} was changed.`);
     },
