@@ -12,6 +12,7 @@ import (
 
 	"osteon/cmd/osteon/save"
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/rescue"
 	"osteon/node/admin"
@@ -19,12 +20,17 @@ import (
 )
 
 type exportCmd struct {
-	UID string `arg:"" optional:"" help:"Study Instance UID. Omit it with --all."`
-	Out string `help:"Directory to write to. It is created if needed. With --format zip and one study, it may be the name of the ZIP file." placeholder:"DIR" required:"" type:"path"`
+	UID  string   `arg:"" optional:"" help:"Study Instance UID. Omit it with --all or --patient."`
+	More []string `arg:"" optional:"" help:"Further studies of the same patient, for --disc."`
+	Out  string   `help:"Directory to write to. It is created if needed. With --format zip and one study, it may be the name of the ZIP file." placeholder:"DIR" required:"" type:"path"`
 
 	All        bool `help:"Export every study, each to its own directory. Studies that were already exported there are skipped."`
 	Original   bool `help:"Export the images exactly as they were received, without corrections."`
 	WithIssuer bool `help:"Write the patient's Issuer of Patient ID into the files that lack it, so that the recipient can tell equal IDs apart."`
+
+	Disc    bool           `help:"Write one patient's disc: a DICOMDIR, a README, and a page with the reports and previews. --out may name a ZIP file."`
+	Patient string         `help:"With --disc, take all studies of this patient, given as ID or ID^^^ISSUER." placeholder:"ID"`
+	Content access.Content `help:"What leaves: images, final (with the current final reports), current (all but replaced reports) or all. Default: final for a disc, and otherwise all." placeholder:"WHAT"`
 
 	Format            export.Format `help:"files (numbered DICOM files), dicomdir (folders with a DICOMDIR, as on a disc) or zip (the same in one ZIP file for each study)." enum:"files,dicomdir,zip" default:"files" placeholder:"FORMAT"`
 	Deidentify        bool          `help:"De-identify the files by the basic profile. Objects that may show the patient's name are held back and listed."`
@@ -34,10 +40,18 @@ type exportCmd struct {
 }
 
 func (c exportCmd) Run(ctx context.Context, g *Globals) error {
+	if c.Disc {
+		return c.exportDisc(ctx, g)
+	} else if c.Patient != "" || len(c.More) > 0 {
+		return fmt.Errorf("%w: only a disc takes a patient or several studies; add --disc", term.ErrUsage)
+	}
 	if c.All == (c.UID != "") {
 		return fmt.Errorf("%w: give the UID of a study, or --all", term.ErrUsage)
 	}
 	var err error
+	if c.Content, err = c.Content.Clean(access.ContentAll); err != nil {
+		return fmt.Errorf("%w: %v", term.ErrUsage, err)
+	}
 	if c.profile, err = chosenProfile(c.Deidentify, c.DeidentifyProfile); err != nil {
 		return err
 	}
@@ -48,6 +62,9 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: the issuer cannot be written into originals or de-identified files; leave out --with-issuer", term.ErrUsage)
 	}
 	client, err := g.admin()
+	if err == nil {
+		err = requireContent(ctx, client, c.Content)
+	}
 	if err == nil && c.profile != "" { // or --all would take a missing profile for hidden studies
 		_, err = client.Profile(ctx, c.profile)
 	}
@@ -124,7 +141,7 @@ func (c exportCmd) place(ctx context.Context, client *admin.Client, uid string) 
 
 // study writes one study to a directory or a ZIP file, which is created only if the study exists.
 func (c exportCmd) study(ctx context.Context, client *admin.Client, uid, to string) (save.Result, error) {
-	r, write := export.Request{Study: uid, Format: c.Format, Profile: c.profile, Original: c.Original, WithIssuer: c.WithIssuer}, save.Dir
+	r, write := export.Request{Study: uid, Format: c.Format, Profile: c.profile, Original: c.Original, WithIssuer: c.WithIssuer, Content: c.Content}, save.Dir
 	if c.Format == export.ZIP { // packed here, so that the list of held-back objects can be read
 		r.Format, write = export.DICOMDIR, save.ZIP
 	}

@@ -125,7 +125,8 @@ var rooms = map[string]int{
 	"dicomsvc/hl7":         0,
 
 	"dicomsvc/hl7/reports/internal/markup": 0,
-	"dicomsvc/dicomweb/internal/layout":    21,
+	"dicomsvc/internal/layout":             4,
+	"dicomsvc/internal/srtext":             4,
 
 	"node/transfer":            29,
 	"dicomsvc/migrate/verify":  23,

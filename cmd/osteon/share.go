@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/route"
 	"osteon/dicomsvc/share"
 	"osteon/dicomsvc/share/handout"
 	"osteon/node/admin"
@@ -22,19 +24,27 @@ type shareCmd struct {
 }
 
 type shareCreateCmd struct {
-	Studies           []string `arg:"" name:"study" help:"Study Instance UIDs."`
-	Valid             string   `help:"How long the link works, such as 12h or 30d. At most 365d." default:"7d" placeholder:"DURATION"`
-	PIN               bool     `name:"pin" help:"Protect the link with a random PIN. Ten wrong PINs in a row lock it."`
-	Download          bool     `help:"Let the recipient download the studies as a ZIP with a DICOMDIR."`
-	Deidentify        bool     `help:"Show the studies de-identified by the basic profile."`
-	DeidentifyProfile *string  `help:"Show the studies de-identified by this profile." placeholder:"NAME"`
-	Note              string   `help:"Whom the link is for. The recipient does not see this." placeholder:"TEXT"`
-	Page              string   `help:"Write a printable HTML page with a QR code to this new file." placeholder:"FILE"`
+	Studies           []string       `arg:"" name:"study" help:"Study Instance UIDs."`
+	Valid             string         `help:"How long the link works, such as 12h or 30d. At most 365d." default:"7d" placeholder:"DURATION"`
+	PIN               bool           `name:"pin" help:"Protect the link with a random PIN. Ten wrong PINs in a row lock it."`
+	Download          bool           `help:"Let the recipient download the studies as a disc in a ZIP file."`
+	Content           access.Content `help:"What the link shows: images, final (with the current final reports), current (all but replaced reports) or all. Default: final." placeholder:"WHAT"`
+	DryRun            bool           `help:"List what the recipient would see, and create no link."`
+	Deidentify        bool           `help:"Show the studies de-identified by the basic profile."`
+	DeidentifyProfile *string        `help:"Show the studies de-identified by this profile." placeholder:"NAME"`
+	Note              string         `help:"Whom the link is for. The recipient does not see this." placeholder:"TEXT"`
+	Page              string         `help:"Write a printable HTML page with a QR code to this new file." placeholder:"FILE"`
 }
 
 func (c shareCreateCmd) Run(ctx context.Context, g *Globals, client *admin.Client) (err error) {
-	q := share.Request{Studies: c.Studies, Valid: c.Valid, PIN: c.PIN, Download: c.Download, Note: c.Note}
+	q := share.Request{Studies: c.Studies, Valid: c.Valid, PIN: c.PIN, Download: c.Download, Note: c.Note, Content: c.Content}
 	if q.Profile, err = chosenProfile(c.Deidentify, c.DeidentifyProfile); err != nil {
+		return err
+	}
+	if c.DryRun {
+		return previewShare(ctx, g, client, q)
+	}
+	if err := requireContent(ctx, client, c.Content); err != nil {
 		return err
 	}
 	var page *os.File
@@ -63,6 +73,31 @@ func (c shareCreateCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 		err = errors.Join(err, writeHandout(ctx, client, page, l), page.Close())
 	}
 	return err
+}
+
+func previewShare(ctx context.Context, g *Globals, client *admin.Client, q share.Request) error {
+	asked := route.BatchRequest{Studies: q.Studies}
+	asked.Action, asked.Content = "share", q.Content
+	p, err := client.PreviewBatch(ctx, asked)
+	if err != nil {
+		return err
+	}
+	return g.print(p, func(w io.Writer) {
+		fmt.Fprintf(w, "The link would open %s of %s.\n", term.NumberOf(p.Studies, "study", "studies"), term.NumberOf(p.Patients, "patient", "patients"))
+		for _, who := range p.Named {
+			fmt.Fprintf(w, "  %s, ID %s\n", term.Escape(who.Name), term.Escape(who.ID))
+		}
+		t := newTable(w, "SHOWN", "MODALITY", "FILES", "SERIES")
+		for _, s := range p.Series {
+			if s.IsReplaced {
+				s.Description = "Replaced: " + strings.TrimPrefix(s.Description, "Replaced: ")
+			}
+			t.row(map[bool]string{true: "yes", false: "no"}[s.Leaves], s.Modality, s.Instances, s.Description)
+		}
+		if t.flush(); q.Profile != "" {
+			fmt.Fprintln(w, "De-identification also leaves out replaced reports, and files that may show the identity.")
+		}
+	})
 }
 
 // writeHandout writes the page even if the letterhead cannot be read, because a link is shown only once.
@@ -115,6 +150,9 @@ func shareOptions(l share.Link) string {
 	}
 	if l.Download {
 		options = append(options, "download")
+	}
+	if l.Content != "" && l.Content != access.ContentFinal {
+		options = append(options, "content "+string(l.Content))
 	}
 	if l.Profile != "" {
 		options = append(options, "de-identified ("+l.Profile+")")

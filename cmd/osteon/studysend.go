@@ -6,24 +6,29 @@ import (
 	"io"
 
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dispatch"
 	"osteon/node/admin"
 )
 
 type studySendCmd struct {
-	UID               []string `arg:"" help:"Study Instance UIDs."`
-	To                string   `required:"" help:"AE title of the destination, as shown by osteon ae list. It may be a DICOMweb server." placeholder:"NAME"`
-	Deidentify        bool     `help:"De-identify the studies with the basic profile."`
-	DeidentifyProfile *string  `help:"De-identify the studies with this profile." placeholder:"NAME"`
-	NoWait            bool     `help:"Return as soon as the studies are queued."`
+	UID               []string       `arg:"" help:"Study Instance UIDs."`
+	To                string         `required:"" help:"AE title of the destination, as shown by osteon ae list. It may be a DICOMweb server." placeholder:"NAME"`
+	Deidentify        bool           `help:"De-identify the studies with the basic profile."`
+	DeidentifyProfile *string        `help:"De-identify the studies with this profile." placeholder:"NAME"`
+	Content           access.Content `help:"What leaves: images, final (with the current final reports), current (all but replaced reports) or all. Default: current." placeholder:"WHAT"`
+	NoWait            bool           `help:"Return as soon as the studies are queued."`
 }
 
 func (c studySendCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	profile, err := chosenProfile(c.Deidentify, c.DeidentifyProfile)
+	if err == nil {
+		err = requireContent(ctx, client, c.Content)
+	}
 	if err != nil {
 		return err
 	}
-	entries, err := client.Send(ctx, admin.SendRequest{Studies: c.UID, To: c.To, Profile: profile})
+	entries, err := client.Send(ctx, admin.SendRequest{Studies: c.UID, To: c.To, Profile: profile, Content: c.Content})
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,8 @@ type Limit struct {
 	Certain bool
 	// Holders leaves out, with Certain, a study that is no longer its holder's. Its keys are UIDs.
 	Holders map[string]catalog.Holder
+	// Content leaves out, with Certain, the series that it does not include.
+	Content Content
 }
 
 // ErrBeyondLimit denies an action that the caller's role allows for some studies only. It does not

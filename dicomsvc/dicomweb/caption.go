@@ -7,16 +7,13 @@ import (
 	"math"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dicomweb/internal/layout"
+	"osteon/dicomsvc/internal/layout"
 	"osteon/dicomsvc/pixel"
 )
 
 // captionField is the header field that describes a bare rendered image. It travels with the
 // pixels, so a viewer cannot show one frame under the labels of another.
 const captionField = "Osteon-Caption"
-
-// squareTolerance is how far a pixel's aspect may differ from 1 before a thumbnail is stretched.
-const squareTolerance = 0.005
 
 // caption describes the first picture that is sent.
 func (g *rendering) caption() (layout.Caption, error) {
@@ -53,7 +50,7 @@ func (g *rendering) planThumbnail(r *request) (err error) {
 		return err
 	}
 	c, err := g.caption()
-	if err == nil && math.Abs(c.Aspect-1) > squareTolerance {
+	if err == nil && math.Abs(c.Aspect-1) > layout.SquareTolerance {
 		g.stretch = c.Aspect
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/internal/srtext"
 )
 
 const (
@@ -62,9 +63,11 @@ func (g *rendering) document(w http.ResponseWriter, r *request) *problem {
 	var body []byte
 	switch form.media {
 	case mediaHTML:
-		body = reportHTML(header, r.root)
+		body = srtext.HTML(header, func(study, series, instance string) string {
+			return instanceURL(r.root, study, series, instance) + "/rendered"
+		})
 	case mediaText:
-		body = reportText(header)
+		body = srtext.Text(header)
 	default:
 		body = appendXML(nil, header, bulkNames(r.root, g.in))
 	}

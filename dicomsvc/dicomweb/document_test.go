@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/internal/srtext"
 )
 
 // ours is the markup of reports.
@@ -97,7 +98,7 @@ func checkRenderedDocuments(t *testing.T, more ...reportCase) {
 		}
 		// Every text in the tree is there.
 		walkReport(s.archive.items[0].set, func(d *dicom.Dataset) {
-			if words := strings.Fields(legible(d.String(dicom.TextValue))); !slices.Equal(words, intersect(words, string(plain.body))) {
+			if words := strings.Fields(srtext.Legible(d.String(dicom.TextValue))); !slices.Equal(words, intersect(words, string(plain.body))) {
 				t.Errorf("%s: words are missing of %q", tt.file, words)
 			}
 		})
@@ -114,7 +115,7 @@ func checkRenderedDocuments(t *testing.T, more ...reportCase) {
 
 func walkReport(d *dicom.Dataset, visit func(*dicom.Dataset)) {
 	visit(d)
-	for _, item := range items(d, dicom.ContentSequence) {
+	for _, item := range dicom.ItemsOf(d, dicom.ContentSequence) {
 		walkReport(item, visit)
 	}
 }

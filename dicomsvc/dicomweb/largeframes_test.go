@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dicomweb/internal/layout"
+	"osteon/dicomsvc/internal/layout"
 	"osteon/dicomsvc/pixel"
 )
 

@@ -102,8 +102,6 @@ const (
 	tokenBytesMax = 4 << 10
 	// preflightAge is how long a browser may remember the answer to a preflight request.
 	preflightAge = 10 * time.Minute
-	// reportDepthMax is how many levels of a report are moved in; deeper ones stand below each other, or margins could outgrow the text.
-	reportDepthMax = 12
 	// thumbnailSide is the box of a thumbnail for which no viewport is asked.
 	thumbnailSide = 128
 	// paintersMax bounds the frames that are decoded and rendered at a time, each of which takes up to some 500 MiB.

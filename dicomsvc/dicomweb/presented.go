@@ -43,8 +43,8 @@ func (p *presentation) rendered(w http.ResponseWriter, r *request, ask *renderin
 type imageReference struct{ series, instance, frame string }
 
 func (p *presentation) references() (list []imageReference) {
-	for _, series := range items(p.header, dicom.ReferencedSeriesSequence) {
-		for _, sop := range items(series, dicom.ReferencedImageSequence) {
+	for _, series := range dicom.ItemsOf(p.header, dicom.ReferencedSeriesSequence) {
+		for _, sop := range dicom.ItemsOf(series, dicom.ReferencedImageSequence) {
 			ref := imageReference{series.String(dicom.SeriesInstanceUID), sop.String(dicom.ReferencedSOPInstanceUID), sop.String(dicom.ReferencedFrameNumber)}
 			if isUID(ref.series) && isUID(ref.instance) {
 				list = append(list, ref)

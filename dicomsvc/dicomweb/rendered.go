@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dicomweb/internal/layout"
+	"osteon/dicomsvc/internal/layout"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/retrieve"
 )

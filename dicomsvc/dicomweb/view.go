@@ -42,6 +42,8 @@ type Viewer struct {
 	Studies []string
 	// Files allows whole DICOM files. Originals allows the files from which instances were imported.
 	Files, Originals bool
+	// Disc makes a ZIP a patient's disc; see export.Disc.
+	Disc bool
 }
 
 // A View is a read-only DICOMweb service for callers who have been identified already. It serves

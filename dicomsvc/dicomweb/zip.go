@@ -1,19 +1,12 @@
 package dicomweb
 
 import (
-	"archive/zip"
-	"crypto/sha256"
-	"fmt"
 	"io"
-	"math/big"
 	"net/http"
-	"strings"
-	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/export"
-	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/retrieve"
 )
 
@@ -39,80 +32,36 @@ func (s *Server) retrieveZIP(w http.ResponseWriter, r *request, p *plan) *proble
 	h.Set("Content-Type", mediaZIP)
 	h.Set("Content-Disposition", export.Attachment(name+".zip"))
 	return s.stream(w, r, http.StatusOK, func(w io.Writer) error {
-		set := fileSet{zip: zip.NewWriter(w), now: s.cfg.Now(), files: make(map[string]listed, p.count)}
-		if err := s.sendInstances(r, p, set.next); err != nil {
-			return err
+		set := export.NewFileSet(w, s.cfg.Now())
+		if v := viewerOf(r.Context()); v != nil && v.Disc {
+			return s.discOf(r).Write(r.Context(), set)
 		}
-		if err := s.writeDirectory(r, p.etag, &set); err != nil {
-			return err
-		}
-		return set.zip.Close()
-	})
-}
-
-// fileSet is a ZIP in the making.
-type fileSet struct {
-	zip    *zip.Writer
-	now    time.Time
-	series int
-	last   string            // the study and series whose folder is filled
-	files  map[string]listed // by SOP Instance UID
-}
-
-// listed is a file that is in the ZIP.
-type listed struct {
-	name   []string
-	syntax string
-}
-
-func (f *fileSet) create(name ...string) (io.Writer, error) {
-	return f.zip.CreateHeader(&zip.FileHeader{Name: strings.Join(name, "/"), Method: zip.Store, Modified: f.now})
-}
-
-// next begins the file of an instance.
-func (f *fileSet) next(in *retrieve.Instance, form offer, _ int64) (io.Writer, error) {
-	if series := in.StudyInstanceUID + "/" + in.SeriesInstanceUID; series != f.last {
-		f.last = series
-		f.series++
-	}
-	name := []string{"DICOM", fmt.Sprintf("S%07d", f.series), fmt.Sprintf("I%07d", len(f.files)+1)}
-	f.files[in.SOPInstanceUID] = listed{name, form.syntax}
-	return f.create(name...)
-}
-
-// writeDirectory ends a file-set with its DICOMDIR.
-func (s *Server) writeDirectory(r *request, etag string, set *fileSet) error {
-	var dir dicom.Directory
-	issuers, versions := s.archive.Issuers(), &reports.Marker{Source: s.archive, Who: r.who}
-	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
+		err := s.sendInstances(r, p, func(in *retrieve.Instance, form offer, _ int64) (io.Writer, error) {
+			return set.Create(in, form.syntax)
+		})
 		if err != nil {
 			return err
 		}
-		if in := found.Instance; set.files[in.SOPInstanceUID].name != nil { // it did not come meanwhile
-			header, err := issuers.Complete(r.Context(), in, found.Header)
+		issuers := s.archive.Issuers()
+		for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
 			if err == nil {
-				header, err = r.markReplaced(versions, header, header)
+				err = set.List(r.Context(), issuers, found)
 			}
 			if err != nil {
 				return err
 			}
-			add := dir.Add
-			if in.Whose().Stray {
-				add = dir.AddStray
-			}
-			add(header, in.SOPClassUID, in.SOPInstanceUID, set.files[in.SOPInstanceUID].syntax, set.files[in.SOPInstanceUID].name...)
 		}
+		return set.Close()
+	})
+}
+
+func (s *Server) discOf(r *request) *export.Disc {
+	ctx := r.Context()
+	return &export.Disc{
+		Codecs: s.cfg.Codecs, Issuers: s.archive.Issuers(), Painters: s.largeFrames,
+		Instances: s.archive.Instances(access.Undisclosed(ctx), r.who, r.selection()),
+		Headers:   s.archive.Headers(ctx, r.who, r.selection()),
+		Open:      func(in *retrieve.Instance) (export.Object, error) { return s.archive.Open(ctx, r.who, in) },
+		Frames:    func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.archive.Frames(ctx, r.who, in) },
 	}
-	id := sha256.Sum256([]byte(etag))
-	id[6], id[8] = id[6]&0x0F|0x80, id[8]&0x3F|0x80 // the same files have the same DICOMDIR: a UUID of version 8
-	uid := "2.25." + new(big.Int).SetBytes(id[:16]).String()
-	body, err := dir.Encode(dicom.AppendMeta(nil, dicom.MediaStorageDirectoryStorage, uid, dicom.ExplicitVRLittleEndian, implementationClassUID, implementationVersion, ""))
-	if err != nil {
-		return err
-	}
-	w, err := set.create("DICOMDIR")
-	if err == nil {
-		_, err = w.Write(body)
-	}
-	return err
 }

@@ -45,6 +45,8 @@ type Item struct {
 	Change uint64 `json:"change,omitempty"`
 	// Series narrows the send to one series of the study.
 	Series string `json:"series,omitempty"`
+	// Content is what a user's send of a whole study includes. The default is current.
+	Content access.Content `json:"content,omitempty"`
 }
 
 // A Sink is a kind of destination that takes a study in one call. It must be safe for concurrent use.
@@ -219,6 +221,9 @@ func (q *Queue) add(ctx context.Context, p catalog.Principal, g *Grant, items []
 		if item.Profile = project.Name(item.Profile); named && item.Profile == "" {
 			return nil, invalid{errors.New("the profile's name is blank; name a profile, or leave it out to send the patient's identity")}
 		}
+		if item.Content, err = item.Content.Clean(access.ContentCurrent); err != nil {
+			return nil, err
+		}
 		study, err := q.admit(ctx, c.Who, item)
 		if item.Route != "" && status.IsNotFound(err) {
 			continue
@@ -233,7 +238,7 @@ func (q *Queue) add(ctx context.Context, p catalog.Principal, g *Grant, items []
 		if err != nil {
 			return nil, err
 		}
-		e := queue.Entry{Study: item.Study, Series: item.Series, Lane: queue.Lane{Kind: item.Kind, To: item.To}, Profile: item.Profile, Route: item.Route, Instances: study.Instances}
+		e := queue.Entry{Study: item.Study, Series: item.Series, Content: string(item.Content), Lane: queue.Lane{Kind: item.Kind, To: item.To}, Profile: item.Profile, Route: item.Route, Instances: study.Instances}
 		if e.Change = item.Change; item.Route == "" {
 			e.By, e.Owner, e.Mandate = nameOf(c.Who), owner, q.cfg.Guard.Mandate(c.Who)
 		}
@@ -288,6 +293,9 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 	}
 	if item.Series != "" && err == nil {
 		err = q.admitSeries(ctx, item)
+	}
+	if item.Content != "" && err == nil {
+		err = q.admitContent(ctx, item)
 	}
 	return study, err
 }

@@ -72,7 +72,7 @@ func shown(e queue.Entry) Entry {
 }
 
 func itemOf(e queue.Entry) Item {
-	return Item{Study: e.Study, Series: e.Series, Kind: e.Kind, To: e.To, Profile: e.Profile, Route: e.Route, Change: e.Change}
+	return Item{Study: e.Study, Series: e.Series, Content: access.Content(e.Content), Kind: e.Kind, To: e.To, Profile: e.Profile, Route: e.Route, Change: e.Change}
 }
 
 func nameOf(p catalog.Principal) string {

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,11 +15,24 @@ import (
 var errSeriesGone = errors.New("the series was deleted, rejected or moved before it was sent")
 
 func (i Item) selection() query.Selection {
-	s := query.Selection{StudyInstanceUIDs: []string{i.Study}}
+	s := query.Selection{StudyInstanceUIDs: []string{i.Study}, Content: i.Content}
 	if i.Series != "" {
 		s.SeriesInstanceUIDs = []string{i.Series}
+	} else if i.Route == "" && i.Kind == "" {
+		s.Content = cmp.Or(i.Content, access.ContentCurrent)
 	}
 	return s
+}
+
+// admitContent returns an error unless the content of an item has something of its study.
+func (q *Queue) admitContent(ctx context.Context, item Item) error {
+	if err := access.RequireContent(q.cfg.Catalog, true); err != nil {
+		return err
+	}
+	for _, err := range q.cfg.Queries.Instances(access.Undisclosed(ctx), q.cfg.Ring.AsSystem(), item.selection()) {
+		return err
+	}
+	return fmt.Errorf("%w: the study has nothing of the chosen content; choose more, such as all", status.ErrNotFound)
 }
 
 // admitSeries returns an error unless the study shows the series of an item.

@@ -68,24 +68,39 @@ func (a *archive) add(f file) error {
 	if a.format == Files {
 		return a.write(fmt.Sprintf("%08d.dcm", a.files), f)
 	}
-	if f.series != a.series {
-		a.series = f.series
+	name := a.nextName(f.series)
+	a.list(f, name)
+	return a.write(strings.Join(name, "/"), f)
+}
+
+// nextName returns the place of the latest file in a file set.
+func (a *archive) nextName(series string) []string {
+	if series != a.series {
+		a.series = series
 		a.folders++
 	}
-	name := []string{"DICOM", fmt.Sprintf("S%07d", a.folders), fmt.Sprintf("I%07d", a.files)}
+	return []string{"DICOM", fmt.Sprintf("S%07d", a.folders), fmt.Sprintf("I%07d", a.files)}
+}
+
+// list adds a file to the DICOMDIR.
+func (a *archive) list(f file, name []string) {
 	add := a.directory.Add
 	if f.stray {
 		add = a.directory.AddStray
 	}
 	add(f.header, f.class, f.instance, f.syntax, name...)
 	fmt.Fprintln(a.instances, f.instance)
-	return a.write(strings.Join(name, "/"), f)
+}
+
+// create begins a file in a ZIP. Nothing is compressed, because pixels hardly shrink.
+func (a *archive) create(name string) (io.Writer, error) {
+	return a.zip.CreateHeader(&zip.FileHeader{Name: a.folder + name, Method: zip.Store, Modified: a.now})
 }
 
 func (a *archive) write(name string, f file) (err error) {
 	var w io.Writer = a.tar
 	if a.zip != nil {
-		w, err = a.zip.CreateHeader(&zip.FileHeader{Name: a.folder + name, Method: zip.Store, Modified: a.now})
+		w, err = a.create(name)
 	} else {
 		header := &tar.Header{Name: name, Mode: 0o600, Size: int64(len(f.meta)) + f.body.Size(), Format: tar.FormatPAX}
 		if f.unchecked {

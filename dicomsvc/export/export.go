@@ -12,13 +12,16 @@ import (
 	"io"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
@@ -28,15 +31,22 @@ type Config struct {
 	Retrieve *retrieve.Service
 	Projects *project.Service
 	Now      func() time.Time
-	// IsReplaced, if not nil, reports whether an instance belongs to a report that has a newer version.
+	// IsReplaced, if not nil, names the replaced reports for the DICOMDIR. After query.RankWith their
+	// files say so, and it is needless.
 	IsReplaced func(context.Context, catalog.Principal, *retrieve.Instance) (bool, error)
+	// Codecs and Linked are needed only for discs. Linked returns all IDs of a patient's person.
+	Codecs func() pixel.Codecs
+	Linked func(context.Context, catalog.PatientKey) ([]catalog.PatientKey, error)
 }
 
 // A Service exports studies. It is safe for concurrent use.
-type Service struct{ cfg Config }
+type Service struct {
+	cfg      Config
+	painters chan struct{} // for discs
+}
 
 // New returns a Service.
-func New(cfg Config) *Service { return &Service{cfg} }
+func New(cfg Config) *Service { return &Service{cfg, make(chan struct{}, discPaintersMax)} }
 
 // A Format is the layout of an export.
 type Format string
@@ -59,6 +69,8 @@ type Request struct {
 	// WithIssuer writes the patient's Issuer of Patient ID into the objects that lack it. It cannot
 	// be combined with Profile or Original.
 	WithIssuer bool
+	// Content says which parts of the study leave. Empty: all of them.
+	Content access.Content
 }
 
 // Write writes the archive to w. named, if not nil, first gets the study's UID as the files have it.
@@ -89,6 +101,10 @@ type job struct {
 
 // run writes the objects of a study.
 func (j *job) run(ctx context.Context, r Request, named func(uid string)) error {
+	content, err := r.Content.Clean(access.ContentAll)
+	if err != nil {
+		return err
+	}
 	j.issuers = j.Query.Issuers()
 	if r.WithIssuer {
 		if err := j.checkIssuer(ctx, r); err != nil {
@@ -100,7 +116,6 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		if r.Original {
 			return project.Invalid(errors.New("a de-identified export always has the corrections; do not ask for the original"))
 		}
-		var err error
 		if j.project, err = j.Projects.Open(ctx, r.Profile); err != nil {
 			return err
 		}
@@ -110,7 +125,7 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		named(uid)
 	}
 	found := false
-	for offer, err := range j.Query.Offers(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true}) {
+	for offer, err := range j.Query.Offers(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true, Content: content}) {
 		in := offer.Instance
 		j.current = offer
 		if err == nil && j.check != nil {
@@ -126,7 +141,9 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 			return err
 		}
 	}
-	if !found {
+	if !found && content != "" {
+		return fmt.Errorf("%w: there is no such study, or it has nothing of the chosen content", status.ErrNotFound)
+	} else if !found {
 		return fmt.Errorf("%w: there is no such study, or it has no visible instances", status.ErrNotFound)
 	}
 	return nil
@@ -159,7 +176,7 @@ func (j *job) add(ctx context.Context, in *retrieve.Instance) error {
 	return j.list(ctx, in, f)
 }
 
-// list adds a file to the archive. The DICOMDIR marks a replaced report, whose bytes cannot change.
+// list adds a file to the archive.
 func (j *job) list(ctx context.Context, in *retrieve.Instance, f file) error {
 	if j.IsReplaced != nil && j.out.format != Files {
 		replaced, err := j.IsReplaced(ctx, j.by, in)
@@ -168,7 +185,8 @@ func (j *job) list(ctx context.Context, in *retrieve.Instance, f file) error {
 		}
 		if replaced {
 			f.header = f.header.Clone()
-			f.header.SetStrings(dicom.SeriesDescription, fmt.Sprintf("Replaced: %.54s", cmp.Or(f.header.String(dicom.SeriesDescription), "report")))
+			f.header.SetStrings(dicom.SeriesDescription, cmp.Or(f.header.String(dicom.SeriesDescription), "report"))
+			transform.MarkReplaced(f.header)
 		}
 	}
 	j.current.Count(ctx)

@@ -179,7 +179,7 @@ func (q *request) textOf(study string, sr reports.Object) (string, error) {
 
 // readWhole decodes an instance with the long values that its header leaves out.
 func (q *request) readWhole(in *retrieve.Instance) (*dicom.Dataset, error) {
-	object, err := q.cfg.Archive.Retrieval().Open(q.ctx, q.who, in)
+	object, err := q.cfg.Archive.Retrieval().Open(q.ctx, q.who, retrieve.AsReceived(in))
 	if err != nil {
 		return nil, err
 	}

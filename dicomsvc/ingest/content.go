@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/transform"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -75,6 +76,9 @@ func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *co
 		return false
 	}
 	kept, err := ContentDigest(ctx, s.cfg.Source, stored)
+	if err == nil && kept != digest && transform.IsMarkedReplaced(header) { // it comes back from an export or a send
+		kept, err = ReplacedDigest(ctx, s.cfg.Source, stored)
+	}
 	if err == nil && kept != digest && header.Get(dicom.OriginalAttributesSequence) != nil {
 		kept, err = s.foreignDigest(ctx, stored, header)
 	}
@@ -101,7 +105,16 @@ func (s *Service) foreignDigest(ctx context.Context, l *catalog.Located, header 
 	if isOwn, err := s.cfg.Finder.MayLeaveAs(ctx, shown.Whose.Patient, to); !isOwn || err != nil {
 		return digest, err
 	}
-	return digestOf(ctx, s.cfg.Source, retrieve.ForReceiver(s.cfg.Source, s.cfg.Source.Shown(shown, false), to))
+	in := retrieve.ForReceiver(s.cfg.Source, s.cfg.Source.Shown(shown, false), to)
+	if transform.IsMarkedReplaced(header) {
+		in = retrieve.AsReplaced(s.cfg.Source, in)
+	}
+	return digestOf(ctx, s.cfg.Source, in)
+}
+
+// ReplacedDigest is ContentDigest for a report with the mark of a replaced one.
+func ReplacedDigest(ctx context.Context, source *retrieve.Source, l *catalog.Located) (digest [sha256.Size]byte, err error) {
+	return digestOf(ctx, source, retrieve.AsReplaced(source, retrieve.NewInstance(*l)))
 }
 
 // ContentDigest reads a stored version whole and returns its dicom.ContentDigest, which does not

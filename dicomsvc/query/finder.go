@@ -19,6 +19,7 @@ import (
 // audit record. It serves the Service and the archive's own workers. It is safe for concurrent use.
 type Finder struct {
 	rulers atomic.Pointer[func(title string) Ruler]
+	ranker atomic.Pointer[func(context.Context, *catalog.Reader, string) (Ranks, error)]
 
 	guard      *access.Guard
 	backlog    *backlog.Queue
@@ -80,30 +81,34 @@ func (f *Finder) studiesOf(ctx context.Context, p catalog.Principal, s Selection
 func (f *Finder) selectedByUID(ctx context.Context, p catalog.Principal, s Selection, studies map[string]bool, visit func(*retrieve.Instance) bool) error {
 	series := set(s.SeriesInstanceUIDs)
 	for _, uid := range s.SOPInstanceUIDs {
-		l, err := f.servedAs(ctx, p, uid)
+		in, err := f.servedAs(ctx, p, uid, s.Original)
 		if status.IsNotFound(err) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if len(studies) > 0 && !studies[l.StudyInstanceUID] || len(series) > 0 && !series[l.Instance.SeriesInstanceUID] {
+		if len(studies) > 0 && !studies[in.ShownIn()] || len(series) > 0 && !series[in.SeriesInstanceUID] {
 			continue
 		}
-		if !visit(f.source.Shown(l, s.Original)) {
+		if !visit(in) {
 			return nil
 		}
 	}
 	return nil
 }
 
-func (f *Finder) servedAs(ctx context.Context, p catalog.Principal, sopInstanceUID string) (catalog.Shown, error) {
+func (f *Finder) servedAs(ctx context.Context, p catalog.Principal, sopInstanceUID string, original bool) (*retrieve.Instance, error) {
 	r, done, err := f.backlog.ReaderOf(ctx, backlog.Subject{Instances: []string{sopInstanceUID}})
 	if err != nil {
-		return catalog.Shown{}, err
+		return nil, err
 	}
 	defer done()
-	return f.guard.Reader(r, p).ServedAs(ctx, sopInstanceUID)
+	l, err := f.guard.Reader(r, p).ServedAs(ctx, sopInstanceUID)
+	if err != nil {
+		return nil, err
+	}
+	return (&server{finder: f, reader: r, original: original}).instance(ctx, l)
 }
 
 // EachOfStudy calls visit for each served instance of one study that s names; it ignores the view
@@ -138,7 +143,7 @@ func (f *Finder) pageOfStudy(ctx context.Context, p catalog.Principal, study str
 	}
 	defer done()
 	var page []*retrieve.Instance
-	passed := last == nil
+	passed, out := last == nil, &server{finder: f, reader: r, original: s.Original}
 	for l, err := range f.guard.Reader(r, p).Served(ctx, study, only(s.SeriesInstanceUIDs)) {
 		switch {
 		case err != nil:
@@ -146,8 +151,9 @@ func (f *Finder) pageOfStudy(ctx context.Context, p catalog.Principal, study str
 		case !passed:
 			passed = l.Instance.Version == last.Located().Instance.Version
 		case len(series) == 0 || series[l.Instance.SeriesInstanceUID]:
-			if page = append(page, f.source.Shown(l, s.Original)); len(page) == size {
-				return page, nil
+			in, err := out.instance(ctx, l)
+			if page = append(page, in); len(page) == size || err != nil {
+				return page, err
 			}
 		}
 	}

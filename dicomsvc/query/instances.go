@@ -23,6 +23,8 @@ type Selection struct {
 	// Confirmed refuses a study whose move is unconfirmed, with ErrUnconfirmedMove. Set it if no
 	// warning can reach the receiver. It does not apply to originals.
 	Confirmed bool
+	// Content leaves out the series that it does not include.
+	Content access.Content `json:",omitempty"`
 	// Filter, if set, says which of the named instances Instances, Offers, Arrivals and Headers
 	// yield. The audit log does not count the others.
 	Filter func(*retrieve.Instance) bool `json:"-"`

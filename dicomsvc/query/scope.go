@@ -5,6 +5,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
 	"osteon/raft/catalog"
 )
@@ -16,13 +17,11 @@ type scope struct {
 	who     catalog.Principal
 	action  access.Action
 	limits  []access.Limit
-	nothing bool            // no study is covered
-	known   map[string]bool // by Study Instance UID
-	hidden  int             // matches that were not given: held back, or before the page asked for
-	// reports are the questioned series of the study reportsOf.
-	reportsOf string
-	reports   []string
-	survey    *identity.Survey // made at its first use
+	nothing bool             // no study is covered
+	known   map[string]bool  // by Study Instance UID
+	hidden  int              // matches that were not given: held back, or before the page asked for
+	sieve   sieve            // for a patient or a link
+	survey  *identity.Survey // made at its first use
 }
 
 // scopeOf returns the studies to which the roles and the view of p let it apply an action.
@@ -72,7 +71,11 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 // match reports whether a match may be shown: one of a covered study, or a patient who has one.
 func (s *scope) match(ctx context.Context, m *catalog.Match) (bool, error) {
 	if uid := m.StudyInstanceUID + m.OnlyStudy; uid != "" || s.nothing { // at most one is set
-		covered, err := s.instance(ctx, uid, m.SeriesInstanceUID, catalog.Whose{Patient: m.PatientKey, Stray: m.Stray})
+		var class string
+		if m.SOPInstanceUID != "" {
+			class = m.Attributes.String(dicom.SOPClassUID)
+		}
+		covered, err := s.instance(ctx, uid, m.SeriesInstanceUID, class, catalog.Whose{Patient: m.PatientKey, Stray: m.Stray})
 		if covered && m.SeriesInstanceUID != "" && m.SOPInstanceUID == "" {
 			return s.series(ctx, uid, m.SeriesInstanceUID)
 		}

@@ -48,11 +48,11 @@ func (s *scope) limitsFor(ctx context.Context, r *catalog.Reader, study string) 
 
 // instance reports whether an instance is covered. A stray one needs a limit that covers both its
 // study and its own patient.
-func (s *scope) instance(ctx context.Context, study, series string, w catalog.Whose) (bool, error) {
+func (s *scope) instance(ctx context.Context, study, series, class string, w catalog.Whose) (bool, error) {
 	if covered, err := s.study(ctx, study); s == nil || !covered || err != nil {
 		return covered, err
 	}
-	if questioned, err := s.questionedSeries(ctx, study, series); !questioned && !w.Stray || err != nil {
+	if withheld, err := s.withholds(ctx, study, series, class); !withheld && !w.Stray || err != nil {
 		return err == nil, err
 	}
 	own := *s
@@ -60,23 +60,14 @@ func (s *scope) instance(ctx context.Context, study, series string, w catalog.Wh
 	return own.study(ctx, study)
 }
 
-// questionedSeries reports whether a series is a report that a patient or a link must not get.
-func (s *scope) questionedSeries(ctx context.Context, study, series string) (bool, error) {
-	if series == "" || s.finder.identities == nil || !slices.ContainsFunc(s.limits, certain) {
+// withholds reports whether an instance is a report or a note that a patient or a link must not get.
+func (s *scope) withholds(ctx context.Context, study, series, class string) (bool, error) {
+	i := slices.IndexFunc(s.limits, certain)
+	if series == "" || i < 0 {
 		return false, nil
 	}
-	if s.reportsOf != study {
-		r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
-		if err != nil {
-			return true, err
-		}
-		defer done()
-		if s.reports, err = s.finder.identities.QuestionedSeries(ctx, r, study); err != nil {
-			return true, err
-		}
-		s.reportsOf = study
-	}
-	return slices.Contains(s.reports, series), nil
+	s.sieve.content, s.sieve.certain = s.limits[i].Content, true
+	return s.sieve.withholds(ctx, s.finder, study, series, class)
 }
 
 // CoversSeries is Covers for one series of a study.
@@ -89,7 +80,7 @@ func (r Reach) CoversSeries(ctx context.Context, study, series string) (bool, er
 
 // CoversInstance is Covers for one instance, which may be another patient's than its study.
 func (r Reach) CoversInstance(ctx context.Context, in *retrieve.Instance) (bool, error) {
-	return r.scope.instance(ctx, in.ShownIn(), in.SeriesInstanceUID, in.Whose())
+	return r.scope.instance(ctx, in.ShownIn(), in.SeriesInstanceUID, in.SOPClassUID, in.Whose())
 }
 
 // admits reports whether a limit allows a patient of whom only the ID is known.
@@ -110,7 +101,7 @@ func (s *scope) series(ctx context.Context, study, series string) (covered bool,
 		return err == nil, err
 	}
 	_, failed := s.finder.EachOfStudy(ctx, s.who, Selection{SeriesInstanceUIDs: []string{series}}, study, func(in *retrieve.Instance) bool {
-		covered, err = s.instance(ctx, study, series, in.Whose())
+		covered, err = s.instance(ctx, study, series, in.SOPClassUID, in.Whose())
 		return !covered && err == nil
 	})
 	return covered, cmp.Or(err, failed)
@@ -133,10 +124,11 @@ type handover struct {
 	original  bool
 	confirmed bool
 	curated   *scope // of a caller who asks for originals
+	sieve     sieve
 }
 
 func (f *Finder) handover(c *access.Call, sel Selection) *handover {
-	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed}
+	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed, sieve: sieve{content: sel.Content}}
 	if sel.Original {
 		h.curated = f.scopeOf(c.Who, access.Curate)
 	}
@@ -154,7 +146,10 @@ func (h *handover) give(ctx context.Context, in *retrieve.Instance) (bool, error
 
 func (h *handover) allows(ctx context.Context, in *retrieve.Instance) (bool, error) {
 	c, w, study := h.call, in.Whose(), in.ShownIn()
-	if covered, err := h.view.instance(ctx, study, in.SeriesInstanceUID, w); !covered || err != nil {
+	if covered, err := h.view.instance(ctx, study, in.SeriesInstanceUID, in.SOPClassUID, w); !covered || err != nil {
+		return false, err
+	}
+	if withheld, err := h.sieve.withholds(ctx, h.finder, study, in.SeriesInstanceUID, in.SOPClassUID); withheld {
 		return false, err
 	}
 	if h.original && w.Refiled {

@@ -59,3 +59,11 @@ func WithEdits(src *Source, in *Instance, edits []dicom.Edit) *Instance {
 	out.correction, correction.Change, correction.Rules = &correction, &change, &edits
 	return &out
 }
+
+// AsReplaced returns a copy of a report that is served with the mark of a replaced one.
+func AsReplaced(src *Source, in *Instance) *Instance {
+	correction, change := src.correctionOf(in)
+	out := *in
+	out.correction, correction.Change, correction.Replaced = &correction, &change, true
+	return &out
+}

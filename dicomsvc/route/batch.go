@@ -11,6 +11,8 @@ type (
 	BatchConfig = batch.Config
 	// A BatchRequest starts a batch.
 	BatchRequest = batch.Request
+	// A BatchPreview says what a BatchRequest would let leave.
+	BatchPreview = batch.Preview
 	// BatchProgress tells how far a batch has come.
 	BatchProgress = batch.Progress
 	// BatchProblems is a page of the studies that failed or left in part.

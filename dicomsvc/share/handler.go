@@ -40,7 +40,7 @@ type HandlerConfig struct {
 //	POST /open            exchanges the secret and the PIN for a cookie
 //	GET  /link            describes the open link
 //	GET  /dicom-web/...   searches and retrieves the link's studies
-//	GET  /zip             sends them as a ZIP with a DICOMDIR
+//	GET  /zip             sends them as a patient's disc in a ZIP
 type handler struct {
 	links *Service
 	cfg   HandlerConfig
@@ -187,7 +187,7 @@ func (h *handler) read(w http.ResponseWriter, r *http.Request, id, rest string) 
 		if study == "" {
 			study, v.Source = v.Studies[0], together{v.Source, query.Selection{StudyInstanceUIDs: v.Studies}}
 		}
-		r.URL.Path, r.URL.RawQuery = webPrefix+"/studies/"+study, ""
+		r.URL.Path, r.URL.RawQuery, v.Disc = webPrefix+"/studies/"+study, "", true
 		r.Header.Set("Accept", "application/zip; transfer-syntax=*")
 	}
 	h.view.Serve(unstored{w}, r, v)

@@ -65,7 +65,7 @@ func (s *Service) Scope(p catalog.Principal) (limits []access.Limit, isLink bool
 	if err != nil || r.state(s.cfg.Now()) != Active || len(r.Studies) == 0 {
 		return nil, true
 	}
-	return []access.Limit{{Keys: []catalog.Key{studyKey(r.Studies...)}, Certain: true, Holders: r.Holders}}, true
+	return []access.Limit{{Keys: []catalog.Key{studyKey(r.Studies...)}, Certain: true, Holders: r.Holders, Content: r.content()}}, true
 }
 
 // current returns a link as the ring has it now.

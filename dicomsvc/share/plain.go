@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/query"
@@ -35,7 +36,45 @@ func (s plain) Search(ctx context.Context, p catalog.Principal, q *catalog.Query
 		return func(func(*catalog.Match, error) bool) {}
 	}
 	narrowed.Keys = append(narrowed.Keys, studyKey(studies...))
-	return s.archive.Search(ctx, p, &narrowed)
+	return func(yield func(*catalog.Match, error) bool) {
+		var shown *dicom.Dataset
+		for m, err := range s.archive.Search(ctx, p, &narrowed) {
+			if err == nil && m.StudyInstanceUID != "" && slices.ContainsFunc(countTags, m.Attributes.Has) {
+				if shown == nil || shown.String(dicom.StudyInstanceUID) != m.StudyInstanceUID {
+					shown, err = s.countShown(ctx, p, m.StudyInstanceUID)
+				}
+				for _, tag := range countTags {
+					if m.Attributes.Has(tag) {
+						m.Attributes.SetStrings(tag, shown.Strings(tag)...)
+					}
+				}
+			}
+			if !yield(m, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// countTags would tell the holder of a link that a report is withheld.
+var countTags = []dicom.Tag{dicom.ModalitiesInStudy, dicom.SOPClassesInStudy, dicom.NumberOfStudyRelatedSeries, dicom.NumberOfStudyRelatedInstances}
+
+// countShown returns the countTags for the series of a study that p sees. It leaves the classes empty.
+func (s plain) countShown(ctx context.Context, p catalog.Principal, study string) (*dicom.Dataset, error) {
+	shown, instances := dicom.ItemWith(dicom.StudyInstanceUID, study), 0
+	var modalities []string
+	for m, err := range s.archive.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{studyKey(study)}}) {
+		if err != nil {
+			return shown, err
+		}
+		n, _ := m.Attributes.Int(dicom.NumberOfSeriesRelatedInstances)
+		modalities, instances = append(modalities, m.Attributes.String(dicom.Modality)), instances+n
+	}
+	shown.SetInt(dicom.NumberOfStudyRelatedSeries, len(modalities))
+	shown.SetInt(dicom.NumberOfStudyRelatedInstances, instances)
+	slices.Sort(modalities)
+	shown.SetStrings(dicom.ModalitiesInStudy, slices.DeleteFunc(slices.Compact(modalities), func(m string) bool { return m == "" })...)
+	return shown, nil
 }
 
 // corrected never selects instances as they were received: those may name another patient.

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/access"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
@@ -16,10 +18,11 @@ import (
 // A link has two work records, both JSON. The record under its ID changes only on revocation. The
 // usage, under its ID and usageSuffix, changes at each opening. So openings cannot delay a revocation.
 const (
-	recordVersion = 1
-	usageSuffix   = " usage"
-	linkIndex     = "link " // followed by the time at which the link ends
-	usageIndex    = "usage"
+	recordVersion  = 1
+	contentVersion = 2 // of a link with a Content, which needs edition 7
+	usageSuffix    = " usage"
+	linkIndex      = "link " // followed by the time at which the link ends
+	usageIndex     = "usage"
 )
 
 type record struct {
@@ -29,16 +32,18 @@ type record struct {
 	Creator     string                `json:"creator"`
 	CreatorKind catalog.PrincipalKind `json:"creator_kind"`
 	// Holders, by study, Mandate and Owner are missing in the links of release 5f0cbb5.
-	Holders    map[string]catalog.Holder `json:"holders,omitempty"`
-	Mandate    string                    `json:"mandate,omitempty"`
-	Owner      rec.Owner                 `json:"owner,omitempty"`
-	Created    time.Time                 `json:"created"`
-	Expires    time.Time                 `json:"expires"`
-	Revoked    time.Time                 `json:"revoked,omitzero"`
-	HasPIN     bool                      `json:"has_pin,omitempty"`
-	Download   bool                      `json:"download,omitempty"`
-	Profile    string                    `json:"profile,omitempty"`
-	SecretHash []byte                    `json:"secret_hash"`
+	Holders  map[string]catalog.Holder `json:"holders,omitempty"`
+	Mandate  string                    `json:"mandate,omitempty"`
+	Owner    rec.Owner                 `json:"owner,omitempty"`
+	Created  time.Time                 `json:"created"`
+	Expires  time.Time                 `json:"expires"`
+	Revoked  time.Time                 `json:"revoked,omitzero"`
+	HasPIN   bool                      `json:"has_pin,omitempty"`
+	Download bool                      `json:"download,omitempty"`
+	Profile  string                    `json:"profile,omitempty"`
+	// Content is empty for access.ContentFinal.
+	Content    access.Content `json:"content,omitempty"`
+	SecretHash []byte         `json:"secret_hash"`
 	// Salt never leaves the ring, so the holder of a secret cannot try PINs by forging passes.
 	Salt     []byte `json:"salt"`
 	PassHash []byte `json:"pass_hash"`
@@ -56,6 +61,8 @@ type usage struct {
 }
 
 func (r *record) id() string { return r.stored.Key }
+
+func (r *record) content() access.Content { return cmp.Or(r.Content, access.ContentFinal) }
 
 // state ignores the PIN, which locks out only those who have not opened the link yet.
 func (r *record) state(now time.Time) State {
@@ -107,9 +114,14 @@ var links = rec.Register(rec.Kind[*record]{
 	},
 	Decode: func(w catalog.WorkRecord) (*record, error) {
 		r := &record{stored: w}
-		return r, rec.DecodeJSON(w, r, &r.Version, recordVersion)
+		return r, rec.DecodeJSON(w, r, &r.Version, contentVersion)
 	},
-	Encode: func(r *record) (rec.Row, error) { return rec.JSON(r.id(), r.stored.Number, indexAt(r.end()), r) },
+	Encode: func(r *record) (rec.Row, error) {
+		if r.Content != "" {
+			r.Version = contentVersion
+		}
+		return rec.JSON(r.id(), r.stored.Number, indexAt(r.end()), r)
+	},
 	Envelope: func(s rec.Source, r *record) (e rec.Envelope, err error) {
 		if e.Studies, e.Expires = r.Studies, r.end().Add(KeptFor); r.Revoked.IsZero() {
 			e.Owner, err = r.owner(s)

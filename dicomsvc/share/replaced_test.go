@@ -36,7 +36,7 @@ func TestAReplacedReportLeavesMarkedOrNotAtAll(t *testing.T) {
 					d.Errorf("%s, profile %q: %d reports, of which %d are marked", door, profile, all, marked)
 				}
 			}
-			b := d.create(share.Request{Studies: []string{first}, Download: true, Profile: profile})
+			b := d.create(share.Request{Studies: []string{first}, Download: true, Profile: profile, Content: "all"})
 			d.open(b, "")
 			check("link", d.get(b, "zip", 200), replaced)
 			var out strings.Builder

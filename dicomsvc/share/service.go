@@ -34,8 +34,10 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/reports"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/share/handout"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -72,6 +74,7 @@ func New(cfg Config) *Service {
 		entries: newCache[*entry](listingsBytesMax), originals: newCache[string](listingsBytesMax), contents: newCache[content](contentsBytesMax),
 	}
 	cfg.Projects.AddUser(s.linkUsing)
+	query.RankWith(cfg.Archive.Queries(), reports.Rank)
 	return s
 }
 
@@ -88,6 +91,8 @@ type Request struct {
 	Profile string `json:"profile,omitempty"`
 	// Note says whom the link is for. The recipient does not see it.
 	Note string `json:"note,omitempty"`
+	// Content is images, final, current or all. The default is final: the images and the current final reports.
+	Content access.Content `json:"content,omitempty"`
 }
 
 // A State tells whether a link can be opened.
@@ -104,18 +109,19 @@ const (
 
 // A Link describes a link without its secret.
 type Link struct {
-	ID         string    `json:"id"`
-	Studies    []string  `json:"studies"`
-	Note       string    `json:"note"`
-	Creator    string    `json:"creator"`
-	Created    time.Time `json:"created"`
-	Expires    time.Time `json:"expires"`
-	State      State     `json:"state"`
-	HasPIN     bool      `json:"has_pin"`
-	Download   bool      `json:"download"`
-	Profile    string    `json:"profile"`
-	Opened     int       `json:"opened"`
-	LastOpened time.Time `json:"last_opened,omitzero"`
+	ID         string         `json:"id"`
+	Studies    []string       `json:"studies"`
+	Note       string         `json:"note"`
+	Creator    string         `json:"creator"`
+	Created    time.Time      `json:"created"`
+	Expires    time.Time      `json:"expires"`
+	State      State          `json:"state"`
+	HasPIN     bool           `json:"has_pin"`
+	Download   bool           `json:"download"`
+	Profile    string         `json:"profile"`
+	Content    access.Content `json:"content"`
+	Opened     int            `json:"opened"`
+	LastOpened time.Time      `json:"last_opened,omitzero"`
 	// SuspendedWhy is set in the state Suspended.
 	SuspendedWhy string `json:"suspended_why,omitempty"`
 }
@@ -163,7 +169,9 @@ func (q Request) record(now time.Time) (r *record, err error) {
 		return nil, err
 	}
 	r.HasPIN, r.Download, r.Profile = q.PIN, q.Download, parse.Trim(q.Profile)
-	switch {
+	switch r.Content, err = q.Content.Clean(access.ContentFinal); {
+	case err != nil:
+		return nil, err
 	case r.Profile == "" && q.Profile != "":
 		return nil, badRequest("the profile's name is blank; name a profile, or leave it out to show the patient's identity")
 	case len(q.Studies) == 0 || len(q.Studies) > StudiesMax:
@@ -194,6 +202,9 @@ func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, 
 		return made, errEmergency
 	}
 	r, err := q.record(s.cfg.Now().UTC())
+	if err == nil {
+		err = access.RequireContent(s.cfg.Catalog, r.Content != "")
+	}
 	if err != nil {
 		return made, err
 	}
@@ -284,7 +295,7 @@ func (s *Service) describe(r *record, u *usage) Link {
 	l := Link{
 		ID: r.id(), Studies: r.Studies, Note: r.Note, Creator: r.Creator, Created: r.Created, Expires: r.Expires,
 		State: r.state(s.cfg.Now()), HasPIN: r.HasPIN, Download: r.Download, Profile: r.Profile,
-		Opened: u.Opened, LastOpened: u.LastOpened,
+		Content: r.content(), Opened: u.Opened, LastOpened: u.LastOpened,
 	}
 	if l.State == Active && u.Wrong >= AttemptsMax {
 		l.State = Locked

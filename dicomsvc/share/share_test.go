@@ -54,8 +54,8 @@ func TestALinkOpensItsStudiesAndNoOther(t *testing.T) {
 			d.get(b, strings.Replace(other, earlier, first, 1)+below, 404)
 		}
 		d.get(b, "zip?study="+earlier, 403)
-		if files := d.unzip(d.get(b, "zip", 200)); len(files) != 3 || !bytes.Contains(files["DICOMDIR"], []byte(second)) {
-			d.Errorf("the ZIP has %d files; want two images and their DICOMDIR", len(files))
+		if files := d.unzip(d.get(b, "zip", 200)); len(files) != 7 || !bytes.Contains(files["DICOMDIR"], []byte(second)) {
+			d.Errorf("the ZIP has %d files; want two images with their previews, and the three files of a disc", len(files))
 		}
 
 		// The policy holds without the handler too.
@@ -231,8 +231,8 @@ func TestADeidentifiedLinkShowsNothingOfThePatient(t *testing.T) {
 		get("dicom-web/" + study + "/metadata")
 		d.get(b, image+"/metadata", 403)
 		d.get(b, strings.Replace(image, first, a.Studies[0], 1)+"/metadata", 404)
-		if files := d.unzip(get("zip")); len(files) != 5 {
-			d.Errorf("the ZIP has %d files; want four objects and the DICOMDIR", len(files))
+		if files := d.unzip(get("zip")); len(files) != 11 {
+			d.Errorf("the ZIP has %d files; want four objects with their previews, and the three files of a disc", len(files))
 		}
 
 		// A mask lets the loop through, and applies to what is rendered.

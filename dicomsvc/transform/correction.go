@@ -22,6 +22,8 @@ type Correction struct {
 	Foreign *Foreign
 	// Rules, unless nil, are the edits of the receiver's rules. They apply last.
 	Rules *[]dicom.Edit
+	// Replaced marks a report that has a newer version.
+	Replaced bool
 }
 
 // Apply corrects a header. It records the earlier values in the Original Attributes Sequence (PS3.3
@@ -32,6 +34,9 @@ func (c *Correction) Apply(d *dicom.Dataset) error {
 	if err == nil {
 		err = c.editEach(d)
 		c.coerce(d)
+	}
+	if c.Replaced {
+		MarkReplaced(d)
 	}
 	if err == nil && c.Rules != nil {
 		if err = c.edit(d, *c.Rules, "COERCE"); err != nil {

@@ -34,14 +34,23 @@ func decodeStrictly(body json.RawMessage, into any) error {
 	return nil
 }
 
-func (h *batchAPI) start() Handler {
-	handler := answerTo(batchBytesMax, func(c call, body json.RawMessage) (route.BatchProgress, error) {
+func (h *batchAPI) start(c call, q route.BatchRequest) (route.BatchProgress, error) {
+	return h.batches.Start(c.ctx, c.by, q)
+}
+
+func (h *batchAPI) preview(c call, q route.BatchRequest) (route.BatchPreview, error) {
+	return h.batches.Preview(c.ctx, c.by, q)
+}
+
+// answerToBatch is answerTo with decodeStrictly.
+func answerToBatch[A any](f func(call, route.BatchRequest) (A, error)) Handler {
+	handler := answerTo(batchBytesMax, func(c call, body json.RawMessage) (a A, err error) {
 		var q route.BatchRequest
-		err := decodeStrictly(body, &q)
+		err = decodeStrictly(body, &q)
 		if c.visit.noteRequest(q.Matches); err != nil {
-			return route.BatchProgress{}, err
+			return a, err
 		}
-		return h.batches.Start(c.ctx, c.by, q)
+		return f(c, q)
 	})
 	handler.Request.Type = reflect.TypeFor[route.BatchRequest]()
 	return handler

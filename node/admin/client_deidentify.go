@@ -4,9 +4,12 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"strings"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/export"
+	"osteon/dicomsvc/route"
 )
 
 const profilesPath = "/v1/deidentify/profiles"
@@ -18,7 +21,10 @@ func (a studyClient) Download(ctx context.Context, r export.Request) (io.ReadClo
 	if r.WithIssuer {
 		query.Set("with_issuer", "")
 	}
-	plainTar := r.Format == export.Files && !r.WithIssuer
+	if r.Content != "" {
+		query.Set("content", string(r.Content))
+	}
+	plainTar := r.Format == export.Files && !r.WithIssuer && r.Content == ""
 	switch {
 	case r.Profile != "":
 		route, query["profile"] = "/deidentified?", []string{r.Profile}
@@ -34,6 +40,21 @@ func (a studyClient) Download(ctx context.Context, r export.Request) (io.ReadClo
 		return nil, err
 	}
 	return response.Body, nil
+}
+
+// Disc returns the disc of a patient, or of some studies, as a tar, like Download. Errors: ErrNotFound, ErrUsage, ErrOlderNode.
+func (a studyClient) Disc(ctx context.Context, patient string, studies []string, content access.Content) (io.ReadCloser, error) {
+	query := url.Values{"id": {patient}, "studies": {strings.Join(studies, ",")}, "content": {string(content)}}
+	response, err := a.open(ctx, "GET", "/v1/disc?"+query.Encode(), nil)
+	if err != nil {
+		return nil, err
+	}
+	return response.Body, nil
+}
+
+// PreviewBatch says what a send, a share or a download would let leave. Errors: ErrNotFound, ErrUsage, ErrOlderNode.
+func (a studyClient) PreviewBatch(ctx context.Context, q route.BatchRequest) (p route.BatchPreview, err error) {
+	return p, a.call(ctx, "POST", "/v1/dry-run/batches", q, &p)
 }
 
 // Pseudonym returns what a study and its patient are called under a profile. Errors: ErrNotFound.

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"mime"
+	"strings"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/export"
+	"osteon/dicomsvc/query"
 	"osteon/node/config"
 )
 
@@ -16,6 +19,7 @@ import (
 type exportAPI struct {
 	exports  *export.Service
 	projects *project.Service
+	queries  *query.Service
 	log      *slog.Logger
 }
 
@@ -45,6 +49,7 @@ func profileOf(c call) string {
 
 func (h *exportAPI) download(w *response, c call, r export.Request) error {
 	r.Study, r.Format = c.uid(), export.Format(cmp.Or(c.query.Get("format"), string(export.ZIP)))
+	r.Content = access.Content(c.query.Get("content"))
 	media, extension := "application/x-tar", ".tar"
 	if r.Format == export.ZIP {
 		media, extension = "application/zip", ".zip"
@@ -63,6 +68,25 @@ func (h *exportAPI) download(w *response, c call, r export.Request) error {
 		w.Header().Del("Content-Disposition")
 	}
 	return err
+}
+
+func (h *exportAPI) disc(w *response, c call) error {
+	r := export.DiscRequest{Content: access.Content(c.query.Get("content")), Tar: true}
+	for uid := range strings.FieldsFuncSeq(c.query.Get("studies"), func(r rune) bool { return r == ',' }) {
+		r.Studies = append(r.Studies, typedUID(uid))
+	}
+	if (len(r.Studies) == 0) == (c.query.Get("id") == "") {
+		return fmt.Errorf("%w: give either studies, or the id of a patient", config.ErrUsage)
+	} else if len(r.Studies) == 0 {
+		patient, err := exactPatient(c, h.queries, c.query.Get("id"))
+		if err == nil {
+			r.Studies, err = h.exports.StudiesOf(c.ctx, c.by, patient)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return h.exports.WriteDisc(c.ctx, c.by, r, w, func(string) {})
 }
 
 func (h *exportAPI) write(w *response, c call, r export.Request, named func(string)) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/parse"
 	"osteon/node/config"
@@ -24,6 +25,8 @@ type SendRequest struct {
 	Profile string `json:"profile,omitempty"`
 	// Series narrows the send of one study to this Series Instance UID.
 	Series string `json:"series,omitempty"`
+	// Content is images, final, current or all. The default is current: everything but replaced reports.
+	Content access.Content `json:"content,omitempty"`
 }
 
 // A SendChange selects the entries to retry or cancel. It needs a filter, or All.
@@ -50,7 +53,7 @@ func (s *sendAPI) add(c call, r SendRequest) ([]dispatch.Entry, error) {
 	for _, typed := range r.Studies {
 		if uid := typedUID(typed); !seen[uid] {
 			seen[uid] = true
-			items = append(items, dispatch.Item{Study: uid, Series: series, To: parse.Trim(r.To), Profile: r.Profile})
+			items = append(items, dispatch.Item{Study: uid, Series: series, To: parse.Trim(r.To), Profile: r.Profile, Content: r.Content})
 		}
 	}
 	return s.queue.Add(c.ctx, c.by, items...)

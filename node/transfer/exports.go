@@ -4,11 +4,13 @@ import (
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/query"
 )
 
 func newExports(cfg Config, projects *project.Service) *export.Service {
+	query.RankWith(cfg.Archive.Queries(), reports.Rank)
 	return export.New(export.Config{
 		Query: cfg.Archive.Queries(), Retrieve: cfg.Archive.Retrieval(), Projects: projects, Now: cfg.Env.Now,
-		IsReplaced: reports.IsReplacedIn(cfg.Archive),
+		Codecs: cfg.Codecs, Linked: cfg.Archive.Identities().Linked,
 	})
 }

@@ -4,7 +4,6 @@ package save
 
 import (
 	"archive/tar"
-	"archive/zip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -52,9 +51,9 @@ func ZIP(r io.Reader, file string) (result Result, err error) {
 		return result, err
 	}
 	err = NewFile(file, func(w io.Writer) (err error) {
-		out := zip.NewWriter(w)
+		out := export.NewFileSet(w, time.Now())
 		result, err = each(r, func(name string, content io.Reader) error {
-			w, err := out.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store, Modified: time.Now()})
+			w, err := out.Attach(name)
 			if err == nil {
 				_, err = io.Copy(w, content)
 			}
@@ -94,7 +93,7 @@ func each(r io.Reader, write func(name string, content io.Reader) error) (result
 		if err := write(header.Name, in); err != nil {
 			return result, err
 		}
-		if header.Name != "DICOMDIR" {
+		if header.Name != "DICOMDIR" && !isOfDisc(header.Name) {
 			result.Files++
 		}
 		if header.PAXRecords["comment"] == export.UncheckedComment {
@@ -105,7 +104,12 @@ func each(r io.Reader, write func(name string, content io.Reader) error) (result
 
 func expected(name string) bool {
 	inSet := strings.HasPrefix(name, "DICOM/") && strings.Count(name, "/") == 2
-	return fs.ValidPath(name) && name != "." && filepath.IsLocal(name) && !strings.Contains(name, `\`) && (inSet || path.Dir(name) == ".")
+	return fs.ValidPath(name) && name != "." && filepath.IsLocal(name) && !strings.Contains(name, `\`) && (inSet || path.Dir(name) == "." || isOfDisc(name))
+}
+
+// isOfDisc reports whether a file is one that a disc has for people.
+func isOfDisc(name string) bool {
+	return name == export.DiscReadme || name == export.DiscIndex || path.Dir(name) == export.DiscPreviews || path.Dir(name) == export.DiscDocuments
 }
 
 // NewFile creates a file that must not exist, and removes it again unless fill succeeds.

@@ -27,10 +27,13 @@ type Reader struct {
 	// Studies are the UIDs of the studies whose images or documents left the archive.
 	Studies []string `json:"studies,omitempty"`
 	SentTo  []string `json:"sent_to,omitempty"`
+	// Sends says which studies the reader has sent to each of SentTo, or queued for it.
+	Sends map[string][]string `json:"sends,omitempty"`
 	// Emergencies are the reasons that the reader gave for emergency access.
-	Emergencies []string  `json:"emergencies,omitempty"`
-	First       time.Time `json:"first"`
-	Last        time.Time `json:"last"`
+	Emergencies []string `json:"emergencies,omitempty"`
+	// First and Last leave out the times of mere listings, unless the reader did nothing else.
+	First time.Time `json:"first"`
+	Last  time.Time `json:"last"`
 }
 
 // Readers sums up the records about one person. The zero value is empty.
@@ -43,19 +46,14 @@ type Readers struct {
 func (rs *Readers) Add(r audit.Record) {
 	did, released := deedOf(&r)
 	kind, name := readerOf(&r)
-	if kind == "system" && did == "sent" {
+	if kind == "system" && did == "sent" && r.Action != string(access.Send) {
 		kind, name, did = "destination", r.Object, "received"
 	}
 	if did == "" || kind == "system" || kind == "node" {
 		return
 	}
 	line := rs.line(kind, name)
-	if line.First.IsZero() || r.Time.Before(line.First) {
-		line.First = r.Time
-	}
-	if r.Last.After(line.Last) {
-		line.Last = r.Last
-	}
+	line.noteTime(&r, did)
 	include(&line.Did, did)
 	include(&line.Emergencies, r.Emergency)
 	if r.OnBehalfOf != "" {
@@ -72,9 +70,46 @@ func (rs *Readers) Add(r audit.Record) {
 	switch did {
 	case "sent":
 		include(&line.SentTo, r.Object)
+		line.noteSend(&r)
 	case "shared":
 		rs.sharers[r.Object] = name
 	}
+}
+
+// weightOf orders the deeds whose times a line shows. Lists and their thumbnails appear by chance.
+func weightOf(did string) int {
+	if did == "listed" || did == "previewed" || did == "refused" {
+		return 0
+	}
+	return 1
+}
+
+// noteTime must run before the deed is added.
+func (line *Reader) noteTime(r *audit.Record, did string) {
+	most := -1
+	for _, earlier := range line.Did {
+		most = max(most, weightOf(earlier))
+	}
+	if weightOf(did) < most {
+		return
+	}
+	if weightOf(did) > most || r.Time.Before(line.First) {
+		line.First = r.Time
+	}
+	if weightOf(did) > most || r.Last.After(line.Last) {
+		line.Last = r.Last
+	}
+}
+
+func (line *Reader) noteSend(r *audit.Record) {
+	if line.Sends == nil {
+		line.Sends = map[string][]string{}
+	}
+	studies := line.Sends[r.Object]
+	for _, s := range r.Subjects {
+		include(&studies, s.Study)
+	}
+	line.Sends[r.Object] = studies
 }
 
 func (rs *Readers) line(kind, name string) *Reader {
@@ -148,6 +183,8 @@ func deedOf(r *audit.Record) (did string, released bool) {
 		return "viewed", false
 	case r.Operation == "preview upload":
 		return "listed", false
+	case r.Operation == "queue a send": // the destination's line says what has arrived
+		return "sent", false
 	case r.Operation == "create link":
 		return "shared", false
 	case act.Reads(), act == access.SignIn, act == access.Share, act == access.Send,
@@ -164,7 +201,7 @@ func retrievalOf(r *audit.Record) string {
 		return "sent"
 	case strings.HasPrefix(op, "WADO-"):
 		return cmp.Or(wadoDeeds[r.Object], "retrieved")
-	case op == "C-GET", containsAny(op, "/export", "/files", "/deidentified", "/zip"):
+	case op == "C-GET", containsAny(op, "/export", "/files", "/deidentified", "/zip", "/disc"):
 		return "downloaded"
 	case r.Instances == 0, containsAny(op, "/verify", "/held-back", "/pseudonym", "/warm"):
 		return "listed"

@@ -36,10 +36,14 @@ func TestOneLineForEachReaderInAnyOrder(t *testing.T) {
 	add("person|eve|curate|POST /v1/ae/{title}/find|OLD").Outcome = "find at OLD"
 	add("person|cy|curate|preview upload|")
 	add("person|cy|curate|download upload|")
+	send := add("person|ann|send|queue a send|WS1")
+	send.Time, send.Last = at(1), at(1)
+	add("person|ann|query|QIDO-RS|")
+	add("system||send|queue a send|WS2, route all")
 
 	words, study := strings.Fields, []string{"1.2"}
 	want := []Reader{
-		{Kind: "person", Name: "cy", Did: words("downloaded listed"), Studies: study, First: at(12), Last: at(13)},
+		{Kind: "person", Name: "cy", Did: words("downloaded listed"), Studies: study, First: at(13), Last: at(13)},
 		{Kind: "token", Name: "ann", Did: words("downloaded retrieved"), Studies: study, First: at(7), Last: at(8)},
 		{Kind: "person", Name: "bob", Did: words("listed refused"), First: at(5), Last: at(6)},
 		{Kind: "destination", Name: "AI", Did: words("received"), Studies: study, First: at(4), Last: at(4)},
@@ -48,8 +52,8 @@ func TestOneLineForEachReaderInAnyOrder(t *testing.T) {
 			Studies: study, First: at(3), Last: at(3),
 		},
 		{
-			Kind: "person", Name: "ann", Through: words("WS"), Did: words("sent shared viewed"), Studies: study,
-			SentTo: words("PRINTER"), Emergencies: words("coma"), First: at(0), Last: at(2),
+			Kind: "person", Name: "ann", Through: words("WS"), Did: words("listed sent shared viewed"), Studies: study,
+			SentTo: words("PRINTER WS1"), Sends: map[string][]string{"PRINTER": study, "WS1": study}, Emergencies: words("coma"), First: at(0), Last: at(2),
 		},
 	}
 	for seed := range uint64(20) {

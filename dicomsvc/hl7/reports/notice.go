@@ -107,7 +107,7 @@ func (s *Service) copyContent(ctx context.Context, r *report, study string, from
 }
 
 func (s *Service) readWhole(ctx context.Context, in *retrieve.Instance) (*dicom.Dataset, error) {
-	object, err := s.cfg.Retrieve.Open(ctx, s.cfg.Ring.AsSystem(), in)
+	object, err := s.cfg.Retrieve.Open(ctx, s.cfg.Ring.AsSystem(), retrieve.AsReceived(in))
 	if err != nil {
 		return nil, err
 	}

@@ -3,9 +3,9 @@ package reports
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
@@ -157,9 +157,7 @@ func predecessorOf(v Version, earlier []Version) *Version {
 }
 
 // MayHold reports whether a series with this UID and SOP class can be that of a report.
-func MayHold(series, class string) bool {
-	return (class == basicTextSR || class == encapsulatedPDF || class == encapsulatedCDA) && strings.HasPrefix(series, "2.25.")
-}
+func MayHold(series, class string) bool { return transform.MayBeReport(series, class) }
 
 // IsReport reports whether the attributes of a series or an instance are those of a report.
 func IsReport(set *dicom.Dataset) bool { return statusOf(set) != "" }
@@ -184,14 +182,10 @@ func Replaced(ctx context.Context, s Searcher, who catalog.Principal, study stri
 }
 
 // MarkReplaced returns a copy of a report's attributes that says that it is replaced, and names the
-// current series. A stored object cannot say so, because it never changes.
+// current series.
 func MarkReplaced(set *dicom.Dataset, study, current string) *dicom.Dataset {
 	set = set.Clone()
-	for _, tag := range []dicom.Tag{dicom.SeriesDescription, dicom.CompletionFlagDescription} {
-		if set.Has(tag) {
-			set.SetStrings(tag, oneLine("Replaced: "+set.String(tag), loBytesMax))
-		}
-	}
+	transform.MarkReplaced(set)
 	related := dicom.ItemWith(dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, current)
 	dicom.SetItems(related, dicom.PurposeOfReferenceCodeSequence, code("current", statusScheme, "Current version"))
 	dicom.SetItems(set, dicom.RelatedSeriesSequence, related)

@@ -39,8 +39,12 @@ func (s *Service) WriteZIP(ctx context.Context, p catalog.Principal, id string, 
 	if part < 1 || part > len(h.Parts) {
 		return invalid("give a part from 1 to %d", len(h.Parts))
 	}
-	named(h.fileName(part))
 	d := &download{Service: s, head: h, by: p, client: w, held: map[int]int{}}
+	if h.Disc {
+		err = d.writeDisc(ctx, named)
+		return cmp.Or(err, d.settle(context.WithoutCancel(ctx), err))
+	}
+	named(h.fileName(part))
 	d.bundle = s.cfg.Exports.NewBundle(d)
 	ends := append([]int{0}, h.Parts...)
 	for number := ends[part-1] + 1; number <= ends[part] && err == nil; number++ {
@@ -91,7 +95,7 @@ func (d *download) add(ctx context.Context, number int) error {
 	}
 	check := func() error { return cmp.Or(d.goesOn(ctx, d.head), d.check(ctx, d.by, d.head, it)) }
 	if err = check(); err == nil {
-		d.held[number], err = d.bundle.Add(ctx, d.by, number, export.Request{Study: it.Study, Profile: d.head.Profile}, check)
+		d.held[number], err = d.bundle.Add(ctx, d.by, number, export.Request{Study: it.Study, Profile: d.head.Profile, Content: d.head.content()}, check)
 	}
 	switch {
 	case err == nil:

@@ -15,6 +15,9 @@ const (
 	reasonMax = 200
 	keptFor   = 30 * 24 * time.Hour
 
+	// A preview reads previewedMax studies, lists the series of detailedMax, and names namedMax patients.
+	previewedMax, detailedMax, namedMax = 1000, 20, 5
+
 	// listedMax bounds the batches in a list, apart from those that run.
 	listedMax = 20
 	// problemsMax is the size of a page of problems.

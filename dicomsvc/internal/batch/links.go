@@ -117,7 +117,7 @@ func (s *Service) link(ctx context.Context, p catalog.Principal, h *head, group 
 	if err := s.goesOn(ctx, h); err != nil {
 		return out, err
 	}
-	request := share.Request{Valid: q.Valid, PIN: q.PIN, Download: q.Download, Note: q.Note, Profile: h.Profile}
+	request := share.Request{Valid: q.Valid, PIN: q.PIN, Download: q.Download, Note: q.Note, Profile: h.Profile, Content: h.Content}
 	for _, it := range group {
 		request.Studies = append(request.Studies, it.Study)
 	}

@@ -15,6 +15,8 @@ import (
 // head names no patient, so an erasure removes only that patient's items.
 const (
 	recordVersion = 1
+	// contentVersion is that of a head with a Content or a Disc, which need edition 7.
+	contentVersion = 2
 
 	indexHeads   = "h "
 	indexRunning = indexHeads + "0 " // the heads that the worker looks at
@@ -93,9 +95,12 @@ var heads = record.Register(record.Kind[*head]{
 	},
 	Decode: func(w catalog.WorkRecord) (*head, error) {
 		h := &head{id: w.Key, base: w.Number}
-		return h, record.DecodeJSON(w, h, &h.Version, recordVersion)
+		return h, record.DecodeJSON(w, h, &h.Version, contentVersion)
 	},
 	Encode: func(h *head) (record.Row, error) {
+		if h.Content != "" || h.Disc {
+			h.Version = contentVersion
+		}
 		shelf := indexResting
 		if h.Running {
 			shelf = indexRunning

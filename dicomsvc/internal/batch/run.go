@@ -94,7 +94,7 @@ func (s *Service) handle(ctx context.Context, h *head, it *item) error {
 		err = s.hold(ctx, h, it)
 	default:
 		var e dispatch.Entry
-		e, err = s.cfg.Dispatch.AddGranted(ctx, p, dispatch.Item{Study: it.Study, To: h.To, Profile: h.Profile},
+		e, err = s.cfg.Dispatch.AddGranted(ctx, p, dispatch.Item{Study: it.Study, To: h.To, Profile: h.Profile, Content: h.Content},
 			dispatch.Grant{Holder: *it.Holder, Mandate: h.Mandate})
 		if e.ID != "" {
 			it.State, it.Entry = active, e.ID

@@ -42,6 +42,10 @@ type Task struct {
 	To string `json:"to,omitempty"`
 	// Profile de-identifies the studies that are sent, shared or downloaded.
 	Profile string `json:"profile,omitempty"`
+	// Content is images, final, current or all. The default is final for a link or a disc, and otherwise current.
+	Content access.Content `json:"content,omitempty"`
+	// Disc makes a download one patient's disc.
+	Disc bool `json:"disc,omitempty"`
 	// Reason is the reason for a hold. It names no patient.
 	Reason string `json:"reason,omitempty"`
 	// Add and Remove are labels.
@@ -51,6 +55,16 @@ type Task struct {
 
 // isCollected reports whether the owner fetches the result, so that the worker has nothing to do.
 func (t *Task) isCollected() bool { return t.Action == Share || t.Action == Download }
+
+// usualContent returns what leaves unless the owner chooses.
+func (t *Task) usualContent() access.Content {
+	if t.Action == Share || t.Disc {
+		return access.ContentFinal
+	}
+	return access.ContentCurrent
+}
+
+func (t *Task) content() access.Content { return cmp.Or(t.Content, t.usualContent()) }
 
 // A Request starts a batch. It has either Studies or Matches.
 type Request struct {
@@ -92,6 +106,9 @@ func (s *Service) Start(ctx context.Context, p catalog.Principal, q Request) (_ 
 		return Progress{}, err
 	}
 	list, err := s.newItems(ctx, h, studies, q.Patients)
+	if h.Disc && err == nil {
+		h.Parts, err = []int{h.Total}, s.checkDisc(ctx, h, list)
+	}
 	if c.Instances = len(list); err == nil {
 		err = s.save(ctx, list...) // items without a head do nothing, and expire
 	}
@@ -115,6 +132,9 @@ func (s *Service) newHead(ctx context.Context, p catalog.Principal, t Task) (*he
 		return nil, fmt.Errorf("%w: %w", status.ErrConflict, catalog.ErrEdition)
 	}
 	t, err := s.clean(ctx, t)
+	if err == nil {
+		err = access.RequireContent(s.cfg.Catalog, t.Content != "" || t.Disc)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +172,10 @@ func (s *Service) checkRunning(ctx context.Context, h *head) error {
 
 // clean checks a task, and returns the fields that its action uses.
 func (s *Service) clean(ctx context.Context, t Task) (out Task, err error) {
-	switch out.Action = t.Action; t.Action {
+	if t.Disc && (t.Action != Download || t.Profile != "") {
+		return out, invalid("a disc is a download with the patient's identity; leave out the profile, and use the action download")
+	}
+	switch out.Action, out.Disc = t.Action, t.Disc; t.Action {
 	case Hold:
 		if out.Reason = parse.Trim(t.Reason); out.Reason == "" || utf8.RuneCountInString(out.Reason) > reasonMax {
 			err = invalid("a hold needs a reason of 1 to %d characters", reasonMax)
@@ -164,6 +187,9 @@ func (s *Service) clean(ctx context.Context, t Task) (out Task, err error) {
 	case Send:
 		out.To = parse.Trim(t.To)
 		err = s.cfg.Dispatch.Check(ctx, dispatch.Item{To: out.To})
+	}
+	if err == nil {
+		out.Content, err = t.Content.Clean(t.usualContent())
 	}
 	if t.Profile == "" || err != nil {
 		return out, err

@@ -60,12 +60,14 @@ func (l Lane) pauseKey() string      { return "pause " + l.id() }
 // An Entry is something for a destination. The pause of a lane is an Entry without a State. It has
 // the time of its first failure in Queued.
 type Entry struct {
-	// Version is 2 for the kinds of edition 6 and for one series, and 1 for the others.
+	// Version is 3 with a Content, 2 for the kinds of edition 6 and for one series, and otherwise 1.
 	Version int    `json:"version"`
 	ID      string `json:"id"`
 	Study   string `json:"study"`
 	// Series narrows a user's send to one series. It needs edition 6.
 	Series string `json:"series,omitempty"`
+	// Content is what a user has chosen to send, unless that is the default. It needs edition 7.
+	Content string `json:"content,omitempty"`
 	Lane
 	Profile string `json:"profile,omitempty"`
 	Route   string `json:"route,omitempty"`
@@ -152,6 +154,9 @@ func (e *Entry) key() string {
 	if policyOf(e.Kind).ordered || e.Gap {
 		return Digest(e.id(), e.Study, fmt.Sprint(e.Change, e.Part, e.Queued.UnixNano()), string(e.Data))
 	}
+	if e.Content != "" {
+		return Digest(e.Study, e.Series, e.Kind, e.To, e.Profile, e.Route, e.By, e.Content)
+	}
 	if e.Series != "" {
 		return Digest(e.Study, e.Series, e.Kind, e.To, e.Profile, e.Route, e.By)
 	}
@@ -210,7 +215,9 @@ var entries = record.Register(record.Kind[Entry]{
 	},
 	Decode: decode,
 	Encode: func(e Entry) (record.Row, error) {
-		if e.Version = 1; Subscribed(e.Kind) || e.Series != "" {
+		if e.Version = 1; e.Content != "" {
+			e.Version = 3
+		} else if Subscribed(e.Kind) || e.Series != "" {
 			e.Version = 2
 		}
 		return record.JSON(e.ID, e.base, e.index(), e)
@@ -243,7 +250,7 @@ var entries = record.Register(record.Kind[Entry]{
 
 func decode(w catalog.WorkRecord) (Entry, error) {
 	e := Entry{base: w.Number}
-	err := record.DecodeJSON(w, &e, &e.Version, 2)
+	err := record.DecodeJSON(w, &e, &e.Version, 3)
 	return e, err
 }
 

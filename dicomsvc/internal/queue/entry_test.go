@@ -23,7 +23,7 @@ func TestVersion1RecordsStayReadable(t *testing.T) {
 	if id, index := r.key(), r.index(); id != r.ID || index != "q 29a1d59c7c16c889d472 1767323050000000000" {
 		t.Errorf("the ID is %s, and the index %q", id, index)
 	}
-	if _, err := decode(catalog.WorkRecord{Body: []byte(`{"version":3}`)}); err == nil {
+	if _, err := decode(catalog.WorkRecord{Body: []byte(`{"version":4}`)}); err == nil {
 		t.Error("a newer version was read")
 	}
 }

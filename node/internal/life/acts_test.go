@@ -38,7 +38,7 @@ var acts = []act{
 	{"replay", 1, (*world).replay}, {"label", 4, (*world).label},
 	{"bring a disc", 2, (*world).bringDisc}, {"link", 6, (*world).link}, {"unlink", 1, (*world).unlink}, {"change an ID", 1, (*world).changeID},
 	{"give an issuer", 1, (*world).giveIssuer}, {"use a temporary ID again", 3, (*world).reuseID}, {"annotate", 2, (*world).mark},
-	{"send again", 4, (*world).sendAgain}, {"scan two orders as one", 2, (*world).scanGrouped}, {"scan with a device's rules", 3, (*world).scanWithRules},
+	{"make a disc", 2, (*world).makeDisc}, {"send again", 4, (*world).sendAgain}, {"scan two orders as one", 2, (*world).scanGrouped}, {"scan with a device's rules", 3, (*world).scanWithRules},
 	{"kill or start a node", 1, (*world).killOrStart}, {"cut off a site", 1, (*world).cutOff},
 }
 
@@ -221,11 +221,16 @@ func (w *world) report() *study {
 	if it.isDocument = w.dice.IntN(3) == 0; it.isDocument {
 		kind, segments[1] = "MDM^T02", fmt.Sprintf("TXA|1|DI||||||||||D%d|||%s||AU", w.next(), s.accession)
 	}
-	for _, earlier := range s.items { // a link shows only the current version
-		earlier.replaced = earlier.replaced || earlier != it && earlier.about != nil && !earlier.isSecond && !earlier.isDocument && !it.isDocument
+	if it.isNote = !it.isDocument && w.dice.IntN(4) == 0; it.isNote {
+		it.isSecond, segments[1] = true, strings.Replace(obr(s, "P"), "K^Knee", fmt.Sprintf("D%d^Draft %[1]d", w.next()), 1)
+	}
+	for _, earlier := range s.items {
+		if earlier != it && earlier.about != nil && !earlier.isSecond && !earlier.isDocument && !it.isDocument && !it.isSecond {
+			earlier.replaced, earlier.replacedBy = true, it
+		}
 	}
 	w.tell("%s reports by %s on %s of %s: %s.", s.typed.issuer, kind, s.accession, s.person, it.token)
-	if w.message(s.typed.issuer, kind, append(segments, "OBX|1|TX|||"+it.token+"||||||F")...); early {
+	if w.message(s.typed.issuer, kind, append(segments, "OBX|1|TX|||"+it.token+"||||||"+map[bool]string{true: "P", false: "F"}[it.isNote])...); early {
 		w.noteKinds() // the report waits only until the scan
 		w.scanAs(s)
 	}
@@ -244,6 +249,7 @@ func (w *world) mark() *study {
 		return local(s) && s.chart().issuer == w.clinicians[0].issuer && !s.doubted() && s.items[0].isImage && !s.split
 	}))
 	it := w.newItem(s)
+	it.isNote = true
 	w.tell("%s marks a key image in %s: %s.", w.clinicians[0].name, s, it.token)
 	w.annotate(w.keyImage(s, object{
 		"00080018": element("UI", it.series+".1"), "0020000E": element("UI", it.series),
@@ -371,8 +377,10 @@ func (w *world) grant() *grant {
 
 func (w *world) share() *study {
 	g := w.grant()
-	w.tell("%s shares %s with %s.", g.by.name, g.study, g.chart.person)
-	link := must(url.Parse(w.do(g.by.token, "POST /shares", object{"studies": []string{g.study.uid}, "download": true})["url"].(string)))
+	g.content = anyOf(w, []string{"", "", "images", "all"})
+	w.tell("%s shares %s with %s, with the content %q.", g.by.name, g.study, g.chart.person, g.content)
+	w.checkPreview(g)
+	link := must(url.Parse(w.do(g.by.token, "POST /shares", object{"studies": []string{g.study.uid}, "download": true, "content": g.content})["url"].(string)))
 	g.path, w.links = strings.TrimSuffix(link.Path, "/"), append(w.links, g)
 	g.secret = link.Fragment
 	return g.study

@@ -37,7 +37,9 @@ func (w *world) downloadInBatch() *study {
 	for _, d := range w.downloads {
 		// As in the download of one study, a clinician gets the stray images of their own hospital.
 		strays := func(it *item) bool { return it.isOf(d.by.issuer) }
-		r := func() reader { return reader{who: d.by.name, may: d.may(), must: d == g && g.must(), strays: strays} }
+		r := func() reader {
+			return reader{who: d.by.name, may: d.may(), must: d == g && g.must(), strays: strays, content: "current"}
+		}
 		w.read(r, d.by.token, d.path, d.study, door{"GET /zip", true, true})
 	}
 	return g.study

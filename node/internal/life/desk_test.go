@@ -55,7 +55,7 @@ func (w *world) checkViewer() {
 	credential, _, _ := strings.Cut(rest, "%22")
 	strays := func(it *item) bool { return it.isOf(c.issuer) }
 	for _, read := range []*study{s, anyOf(w, studies)} {
-		w.read(func() reader { return reader{"Weasis", read == s, read == s, strays, false} }, credential, "", read, webDoors[0])
+		w.read(func() reader { return reader{"Weasis", read == s, read == s, strays, false, ""} }, credential, "", read, webDoors[0])
 	}
 }
 

@@ -137,8 +137,10 @@ type item struct {
 	// sender is the scanner that has sent the image, and sent its data set.
 	sender string
 	sent   []byte
-	// isSecond is set for the report on a grouped study's second order.
-	isSecond bool
+	// isSecond is set for a report on another procedure, and isNote for a draft and a key image.
+	isSecond, isNote bool
+	// replacedBy is the latest version of a replaced report.
+	replacedBy *item
 
 	// asked is set while the archive asks about an image that a wrong merge has given to its study's patient.
 	rejected, replaced, isImage, isDocument, asked bool
@@ -148,6 +150,20 @@ type item struct {
 	mayWait bool
 	// about is the person whom the text of a report names.
 	about *person
+}
+
+// leaves reports whether a content includes an item.
+func (it *item) leaves(content string) bool {
+	isReplaced := it.replacedBy != nil && !it.replacedBy.mayWait
+	switch content {
+	case "images":
+		return it.isImage
+	case "final":
+		return !isReplaced && !it.isNote
+	case "current":
+		return !isReplaced
+	}
+	return true
 }
 
 func (it *item) stray() bool {
@@ -180,6 +196,7 @@ type grant struct {
 	chart                *chart
 	by                   *clinician
 	path, secret, cookie string
+	content              string // as its sender has chosen it
 	// delivered is set for a send that has nothing left to do.
 	delivered bool
 	// isUnproven is set once only a curator's word says that its study's new patient is the same person.

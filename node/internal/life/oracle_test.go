@@ -79,6 +79,7 @@ type reader struct {
 	may, must bool
 	strays    func(*item) bool // nil for a patient or a link
 	curator   bool
+	content   string // empty: all
 }
 
 func noStrays(*item) bool { return false }
@@ -91,7 +92,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 		if outsider && (it.stray() || it.about != nil && !s.sound() && it.about != s.shown()) {
 			return false
 		}
-		return r.may && !s.erased && !it.rejected && (!it.stray() || r.strays(it))
+		return r.may && !s.erased && !it.rejected && it.leaves(r.content) && (!it.stray() || r.strays(it))
 	}
 	visible := where(s.items, sees)
 	for part := range strings.SplitSeq(text, "DICM") { // which starts each file
@@ -122,7 +123,7 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 	}
 	for _, it := range visible {
 		isSplit := !r.curator && (it.asked || it.stray() && it.chart.issuer != it.chart.now().issuer)
-		if d.whole && !isSplit && !it.mayWait && !(outsider && it.about != nil && (it.replaced || s.moved || it.about != s.shown())) && !strings.Contains(text, it.token) {
+		if d.whole && !isSplit && !it.mayWait && !(it.replaced && r.content != "" && r.content != "all") && !(outsider && it.about != nil && (s.moved || it.about != s.shown())) && !strings.Contains(text, it.token) {
 			fail(lost, "%s does not get %s: %.200q", at, it.token, text)
 		}
 	}
@@ -163,7 +164,7 @@ func (w *world) read(who func() reader, credential, prefix string, s *study, d d
 	})
 }
 
-func curator() reader { return reader{"a curator", true, true, every[*item], true} }
+func curator() reader { return reader{"a curator", true, true, every[*item], true, ""} }
 
 // look reads a study as every kind of caller.
 func (w *world) look(s *study) {
@@ -190,7 +191,7 @@ func (w *world) look(s *study) {
 		c := one(w, w.clinicians[:])
 		w.read(func() reader {
 			within := c.issuer == s.chart().issuer
-			return reader{c.name, within, within, func(it *item) bool { return it.isOf(c.issuer) }, false}
+			return reader{c.name, within, within, func(it *item) bool { return it.isOf(c.issuer) }, false, ""}
 		}, c.token, "", s, anyOf(w, slices.Concat(staffDoors, sideDoors)))
 	case 4:
 		w.checkResearch(w.ask(root, "GET /api/v1/studies/"+s.uid+"/deidentified?profile=basic", nil).text)
@@ -209,7 +210,7 @@ func (w *world) checkLimits(s *study) {
 		name, within = "site", at > 0
 	}
 	if local(s) && !s.split && !s.mixed() { // or the model would have to know what the copies say
-		w.read(func() reader { return reader{"the token for one " + name, within, within, noStrays, false} }, w.limited[name], "", s, anyOf(w, staffDoors))
+		w.read(func() reader { return reader{"the token for one " + name, within, within, noStrays, false, ""} }, w.limited[name], "", s, anyOf(w, staffDoors))
 	}
 }
 
@@ -227,14 +228,16 @@ func (w *world) checkPatient(c *chart, s *study) {
 			fail(lost, "the token for %s does not find %s through %s: %d %.200s", c, other, request, list.code, list.text)
 		}
 	}
-	w.read(func() reader { return reader{"the token for " + c.String(), own(s), own(s), nil, false} }, credential, "", s, anyOf(w, publicDoors))
+	w.read(func() reader { return reader{"the token for " + c.String(), own(s), own(s), nil, false, ""} }, credential, "", s, anyOf(w, publicDoors))
 }
 
 func (w *world) checkLink(g *grant) {
 	if g.cookie == "" {
 		g.cookie, _, _ = strings.Cut(w.ask("", "POST "+g.path+"/open", object{"secret": g.secret}).header.Get("Set-Cookie"), ";")
 	}
-	r := func() reader { return reader{"the link for " + g.chart.person.given, g.may(), g.must(), nil, false} }
+	r := func() reader {
+		return reader{"the link for " + g.chart.person.given, g.may(), g.must(), nil, false, cmp.Or(g.content, "final")}
+	}
 	w.read(r, g.cookie, g.path, g.study, anyOf(w, append(slices.Clone(webDoors), door{"GET /zip", true, true})))
 }
 
@@ -243,7 +246,7 @@ func (w *world) checkDeliveries() {
 	w.outside.with(func() { clinic, research = w.outside.received["CLINIC"], w.outside.received["RESEARCH"] })
 	files := strings.Split(clinic, "DICM")
 	for _, s := range w.studies {
-		r := reader{who: "the clinic", strays: noStrays}
+		r := reader{who: "the clinic", strays: noStrays, content: "current"}
 		for _, g := range where(w.sends, func(g *grant) bool { return g.study == s }) {
 			r.may, r.must = r.may || g.may(), r.must || g.must()
 		}

@@ -1,4 +1,5 @@
-package dicomweb
+// Package srtext writes a Structured Report as people read it.
+package srtext
 
 import (
 	"html"
@@ -7,6 +8,12 @@ import (
 
 	"osteon/dicomsvc/dicom"
 )
+
+// depthMax is how many levels are indented. Otherwise the margins could outgrow the text.
+const depthMax = 12
+
+// A Link returns the address at which a reader sees an instance.
+type Link func(study, series, instance string) string
 
 // reportLine is a content item of a Structured Report as people read it.
 type reportLine struct {
@@ -22,43 +29,35 @@ type report struct {
 }
 
 // readReport returns what a Structured Report says: whose it is and what became of it, its title, and its content items.
-func readReport(d *dicom.Dataset, root string) (head []reportLine, title string, content []reportLine) {
+func readReport(d *dicom.Dataset, link Link) (head []reportLine, title string, content []reportLine) {
 	for _, line := range []reportLine{
-		{name: "Patient", text: sentence(personName(d.String(dicom.PatientName)), d.String(dicom.PatientID), isoDate(d.String(dicom.PatientBirthDate)), d.String(dicom.PatientSex))},
-		{name: "Study", text: sentence(isoDate(d.String(dicom.StudyDate)), d.String(dicom.StudyDescription), d.String(dicom.AccessionNumber))},
+		{name: "Patient", text: sentence(PersonName(d.String(dicom.PatientName)), d.String(dicom.PatientID), Date(d.String(dicom.PatientBirthDate)), d.String(dicom.PatientSex))},
+		{name: "Study", text: sentence(Date(d.String(dicom.StudyDate)), d.String(dicom.StudyDescription), d.String(dicom.AccessionNumber))},
 		{name: "Status", text: sentence(d.String(dicom.CompletionFlagDescription), strings.ToLower(d.String(dicom.CompletionFlag)), strings.ToLower(d.String(dicom.VerificationFlag)))},
 	} {
 		if line.text != "" {
 			head = append(head, line)
 		}
 	}
-	for _, who := range items(d, dicom.VerifyingObserverSequence) {
-		head = append(head, reportLine{name: "Verified by", text: sentence(personName(who.String(dicom.VerifyingObserverName)), isoTime(who.String(dicom.VerificationDateTime)))})
+	for _, who := range dicom.ItemsOf(d, dicom.VerifyingObserverSequence) {
+		head = append(head, reportLine{name: "Verified by", text: sentence(PersonName(who.String(dicom.VerifyingObserverName)), isoTime(who.String(dicom.VerificationDateTime)))})
 	}
 	r := &report{links: map[string]string{}}
 	for _, evidence := range []dicom.Tag{dicom.CurrentRequestedProcedureEvidenceSequence, dicom.PertinentOtherEvidenceSequence} {
-		r.evidence(items(d, evidence), root)
+		r.evidence(dicom.ItemsOf(d, evidence), link)
 	}
 	r.children(d, 0)
 	return head, meaning(d, dicom.ConceptNameCodeSequence), r.lines
 }
 
-// items returns the items of a sequence, none when it is absent.
-func items(d *dicom.Dataset, tag dicom.Tag) []*dicom.Dataset {
-	if el := d.Get(tag); el != nil {
-		return el.Items
-	}
-	return nil
-}
-
 // evidence notes where the instances are that the report refers to.
-func (r *report) evidence(studies []*dicom.Dataset, root string) {
+func (r *report) evidence(studies []*dicom.Dataset, link Link) {
 	for _, study := range studies {
-		for _, series := range items(study, dicom.ReferencedSeriesSequence) {
-			for _, sop := range items(series, dicom.ReferencedSOPSequence) {
+		for _, series := range dicom.ItemsOf(study, dicom.ReferencedSeriesSequence) {
+			for _, sop := range dicom.ItemsOf(series, dicom.ReferencedSOPSequence) {
 				uids := [3]string{study.String(dicom.StudyInstanceUID), series.String(dicom.SeriesInstanceUID), sop.String(dicom.ReferencedSOPInstanceUID)}
-				if isUID(uids[0]) && isUID(uids[1]) && isUID(uids[2]) {
-					r.links[uids[2]] = instanceURL(root, uids[0], uids[1], uids[2]) + "/rendered"
+				if link != nil && dicom.UsableUID(uids[0]) && dicom.UsableUID(uids[1]) && dicom.UsableUID(uids[2]) {
+					r.links[uids[2]] = link(uids[0], uids[1], uids[2])
 				}
 			}
 		}
@@ -66,9 +65,9 @@ func (r *report) evidence(studies []*dicom.Dataset, root string) {
 }
 
 func (r *report) children(d *dicom.Dataset, depth int) {
-	for _, item := range items(d, dicom.ContentSequence) {
+	for _, item := range dicom.ItemsOf(d, dicom.ContentSequence) {
 		line := reportLine{depth: depth, name: meaning(item, dicom.ConceptNameCodeSequence), text: value(item)}
-		if sop := items(item, dicom.ReferencedSOPSequence); len(sop) > 0 {
+		if sop := dicom.ItemsOf(item, dicom.ReferencedSOPSequence); len(sop) > 0 {
 			line.link = r.links[sop[0].String(dicom.ReferencedSOPInstanceUID)]
 		}
 		if line.name != "" || line.text != "" {
@@ -93,9 +92,9 @@ func value(d *dicom.Dataset) string {
 	case "NUM":
 		return measured(d)
 	case "PNAME":
-		return personName(d.String(dicom.PersonName))
+		return PersonName(d.String(dicom.PersonName))
 	case "DATE":
-		return isoDate(d.String(dicom.Date))
+		return Date(d.String(dicom.Date))
 	case "TIME":
 		return isoClock(d.String(dicom.Time))
 	case "DATETIME":
@@ -113,7 +112,7 @@ func value(d *dicom.Dataset) string {
 
 // reference names what an item refers to.
 func reference(d *dicom.Dataset) string {
-	list := items(d, dicom.ReferencedSOPSequence)
+	list := dicom.ItemsOf(d, dicom.ReferencedSOPSequence)
 	if len(list) == 0 {
 		return ""
 	}
@@ -126,7 +125,7 @@ func reference(d *dicom.Dataset) string {
 
 // meaning is a code in words, or the code itself for want of them.
 func meaning(d *dicom.Dataset, tag dicom.Tag) string {
-	for _, code := range items(d, tag) {
+	for _, code := range dicom.ItemsOf(d, tag) {
 		for _, word := range []dicom.Tag{dicom.CodeMeaning, dicom.CodeValue, dicom.LongCodeValue, dicom.URNCodeValue} {
 			if s := code.String(word); s != "" {
 				return s
@@ -138,12 +137,12 @@ func meaning(d *dicom.Dataset, tag dicom.Tag) string {
 
 // measured is a number with its unit, or why there is none.
 func measured(d *dicom.Dataset) string {
-	list := items(d, dicom.MeasuredValueSequence)
+	list := dicom.ItemsOf(d, dicom.MeasuredValueSequence)
 	if len(list) == 0 {
 		return meaning(d, dicom.NumericValueQualifierCodeSequence)
 	}
 	text := list[0].String(dicom.NumericValue)
-	for _, unit := range items(list[0], dicom.MeasurementUnitsCodeSequence) {
+	for _, unit := range dicom.ItemsOf(list[0], dicom.MeasurementUnitsCodeSequence) {
 		if symbol := unit.String(dicom.CodeValue); symbol != "1" { // UCUM's unit of what has none
 			text += " " + symbol
 		}
@@ -151,8 +150,8 @@ func measured(d *dicom.Dataset) string {
 	return text
 }
 
-// personName writes a PN as it is spoken (PS3.5 §6.2.1): prefix, given and middle names, family name, suffix; of its groups the first that says something.
-func personName(s string) string {
+// PersonName writes a PN as it is spoken (PS3.5 §6.2.1): prefix, given and middle names, family name, suffix; of its groups the first that says something.
+func PersonName(s string) string {
 	for group := range strings.SplitSeq(s, "=") {
 		part := append(strings.Split(group, "^"), "", "", "", "")
 		if name := strings.Join(strings.Fields(strings.Join([]string{part[3], part[1], part[2], part[0], part[4]}, " ")), " "); name != "" {
@@ -162,8 +161,8 @@ func personName(s string) string {
 	return ""
 }
 
-// isoDate, isoClock and isoTime write DA, TM and DT as people read them; what is none stays as it is.
-func isoDate(s string) string {
+// Date, isoClock and isoTime write DA, TM and DT as people read them; what is none stays as it is.
+func Date(s string) string {
 	if len(s) != 8 {
 		return s
 	}
@@ -183,9 +182,9 @@ func isoClock(s string) string {
 
 func isoTime(s string) string {
 	if len(s) < 12 {
-		return isoDate(s)
+		return Date(s)
 	}
-	return isoDate(s[:8]) + " " + isoClock(s[8:min(len(s), 14)])
+	return Date(s[:8]) + " " + isoClock(s[8:min(len(s), 14)])
 }
 
 // sentence joins what is not empty.
@@ -199,9 +198,9 @@ func sentence(parts ...string) string {
 	return strings.Join(said, ", ")
 }
 
-// reportHTML is a report as a page of lists, without styles and scripts.
-func reportHTML(d *dicom.Dataset, root string) []byte {
-	head, title, content := readReport(d, root)
+// HTML is a report as a page of lists, without styles and scripts.
+func HTML(d *dicom.Dataset, link Link) []byte {
+	head, title, content := readReport(d, link)
 	var b strings.Builder
 	put := func(parts ...string) {
 		for _, s := range parts {
@@ -239,10 +238,10 @@ func reportHTML(d *dicom.Dataset, root string) []byte {
 }
 
 // escaped makes text fit for a page: nothing in it is markup, and its lines are kept.
-func escaped(s string) string { return strings.ReplaceAll(html.EscapeString(legible(s)), "\n", "<br>") }
+func escaped(s string) string { return strings.ReplaceAll(html.EscapeString(Legible(s)), "\n", "<br>") }
 
-// legible drops control characters and writes line ends in one way.
-func legible(s string) string {
+// Legible drops control characters and writes line ends in one way.
+func Legible(s string) string {
 	s = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(s)
 	return strings.Map(func(c rune) rune {
 		if unicode.IsControl(c) && c != '\n' && c != '\t' {
@@ -252,22 +251,22 @@ func legible(s string) string {
 	}, s)
 }
 
-// reportText is a report as plain text, items under others moved in.
-func reportText(d *dicom.Dataset) []byte {
-	head, title, content := readReport(d, "")
+// Text is a report as plain text, items under others moved in.
+func Text(d *dicom.Dataset) []byte {
+	head, title, content := readReport(d, nil)
 	var b strings.Builder
-	b.WriteString(legible(title) + "\n\n")
+	b.WriteString(Legible(title) + "\n\n")
 	for _, line := range head {
-		b.WriteString(line.name + ": " + legible(line.text) + "\n")
+		b.WriteString(line.name + ": " + Legible(line.text) + "\n")
 	}
 	b.WriteString("\n")
 	for _, line := range content {
-		margin := strings.Repeat("  ", min(line.depth, reportDepthMax))
-		text := legible(line.text)
+		margin := strings.Repeat("  ", min(line.depth, depthMax))
+		text := Legible(line.text)
 		if line.name != "" && text != "" {
 			text = ": " + text
 		}
-		b.WriteString(margin + strings.ReplaceAll(legible(line.name)+text, "\n", "\n"+margin) + "\n")
+		b.WriteString(margin + strings.ReplaceAll(Legible(line.name)+text, "\n", "\n"+margin) + "\n")
 	}
 	return []byte(b.String())
 }

@@ -115,3 +115,6 @@ func newPicture(model color.Model, columns, rows int) draw.Image {
 	}
 	return image.NewRGBA(image.Rect(0, 0, columns, rows))
 }
+
+// SquareTolerance is how far a pixel's aspect may differ from 1 before a thumbnail is stretched.
+const SquareTolerance = 0.005

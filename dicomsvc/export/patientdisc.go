@@ -1,0 +1,178 @@
+package export
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// These bound a disc, whose DICOMDIR is kept in memory.
+const (
+	discStudiesMax   = 500
+	discInstancesMax = 100_000
+)
+
+const discPaintersMax = 2
+
+var errNothingLeaves = fmt.Errorf("%w: the chosen content leaves nothing of it; choose more, such as all", status.ErrNotFound)
+
+// A DiscRequest asks for the disc of one patient.
+type DiscRequest struct {
+	Studies []string
+	// Content is access.ContentFinal if it is empty.
+	Content access.Content
+	// Tar asks for a tar in place of the ZIP.
+	Tar bool
+	// Check, if not nil, runs before each study. Its error ends the disc.
+	Check func(study string) error
+}
+
+// PlanDisc returns the studies of a disc in their order, and a file name without an extension. It
+// refuses several patients, unless they are linked as one person, and a patient in question.
+// Errors: status.ErrNotFound, status.ErrMalformed, status.ErrConflict, status.ErrDenied.
+func (s *Service) PlanDisc(ctx context.Context, by catalog.Principal, uids []string) (ordered []string, name string, err error) {
+	uids = slices.Compact(slices.Sorted(slices.Values(uids)))
+	if len(uids) == 0 || len(uids) > discStudiesMax {
+		return nil, "", project.Invalid(fmt.Errorf("a disc has from 1 to %d studies", discStudiesMax))
+	}
+	studies, instances := make([]*catalog.Match, len(uids)), 0
+	for i, uid := range uids {
+		if studies[i], err = s.discStudy(ctx, by, uid); err != nil {
+			return nil, "", err
+		}
+		n, _ := studies[i].Attributes.Int(dicom.NumberOfStudyRelatedInstances)
+		instances += n
+	}
+	first := studies[0].PatientKey
+	person, err := s.cfg.Linked(ctx, first)
+	isOther := func(m *catalog.Match) bool {
+		return m.PatientKey != first && !slices.Contains(person, m.PatientKey) || catalog.PlaceholderID(first.ID)
+	}
+	switch {
+	case err != nil:
+		return nil, "", err
+	case slices.ContainsFunc(studies[1:], isOther):
+		return nil, "", project.Invalid(errors.New("a disc is for one patient, and these studies may belong to several; make one for each"))
+	case instances > discInstancesMax:
+		return nil, "", project.Invalid(fmt.Errorf("a disc has at most %d files; choose fewer studies", discInstancesMax))
+	}
+	date := func(m *catalog.Match) string {
+		return m.Attributes.String(dicom.StudyDate) + m.Attributes.String(dicom.StudyTime)
+	}
+	slices.SortStableFunc(studies, func(a, b *catalog.Match) int {
+		return cmp.Or(cmp.Compare(a.PatientKey.Issuer, b.PatientKey.Issuer), cmp.Compare(a.PatientKey.ID, b.PatientKey.ID), cmp.Compare(date(b), date(a)))
+	})
+	for _, m := range studies {
+		ordered = append(ordered, m.StudyInstanceUID)
+	}
+	patient := cmp.Or(namePart(studies[0].Attributes.String(dicom.PatientName)), "unnamed")
+	return ordered, patient + "_disc_" + s.cfg.Now().Format(time.DateOnly), nil
+}
+
+func (s *Service) discStudy(ctx context.Context, by catalog.Principal, uid string) (found *catalog.Match, err error) {
+	q := &catalog.Query{Level: catalog.LevelStudy, Limit: 1, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{uid}}}}
+	if dicom.UsableUID(uid) {
+		for found, err = range s.cfg.Query.Search(access.Undisclosed(ctx), by, q) {
+			break
+		}
+	}
+	if found == nil || found.StudyInstanceUID != uid {
+		return nil, cmp.Or(err, fmt.Errorf("%w: the archive shows no study %.70q", status.ErrNotFound, uid))
+	}
+	whole, part, err := s.cfg.Query.Questioned(ctx, uid)
+	if whole || part {
+		err = fmt.Errorf("%w: study %s may hold another person's images; leave it out, or answer its question in osteon qc list", status.ErrConflict, uid)
+	}
+	return found, err
+}
+
+// StudiesOf returns the studies of a patient and of the linked IDs, as far as by may see them.
+// Errors: status.ErrNotFound, status.ErrDenied.
+func (s *Service) StudiesOf(ctx context.Context, by catalog.Principal, patient catalog.PatientKey) (uids []string, _ error) {
+	person, err := s.cfg.Linked(ctx, patient)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range person {
+		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
+		for m, err := range s.cfg.Query.Search(access.Undisclosed(ctx), by, q) {
+			if err != nil {
+				return nil, err
+			} else if m.PatientKey == key {
+				uids = append(uids, m.StudyInstanceUID)
+			}
+		}
+	}
+	if len(uids) == 0 {
+		return nil, fmt.Errorf("%w: the patient has no study; check the ID and its issuer with osteon study list", status.ErrNotFound)
+	}
+	return uids, nil
+}
+
+// WriteDisc writes a patient's disc. named first gets its file name without an extension.
+// Errors: those of PlanDisc and of reading.
+func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscRequest, w io.Writer, named func(string)) error {
+	content, err := r.Content.Clean(access.ContentFinal)
+	if err != nil {
+		return err
+	}
+	studies, name, err := s.PlanDisc(ctx, by, r.Studies)
+	if err != nil {
+		return err
+	}
+	named(name)
+	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, Content: cmp.Or(content, access.ContentFinal)}
+	disc := &Disc{
+		Instances: s.cfg.Query.Instances(access.Undisclosed(ctx), by, all), Headers: s.discHeaders(ctx, by, all, r.Check),
+		Issuers: s.cfg.Query.Issuers(), Codecs: s.cfg.Codecs(), Painters: s.painters, Chosen: len(studies),
+		Frames: func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.cfg.Retrieve.Frames(ctx, by, in) },
+		Open: func(in *retrieve.Instance) (Object, error) {
+			o, err := s.cfg.Retrieve.Open(ctx, by, in)
+			if err == nil {
+				o.RequireHash()
+			}
+			return o, err
+		},
+	}
+	format := ZIP
+	if r.Tar {
+		format = DICOMDIR
+	}
+	return disc.Write(ctx, &FileSet{out: newArchive(format, w, s.cfg.Now())})
+}
+
+// discHeaders checks the patient again before each study, because a disc can take long.
+func (s *Service) discHeaders(ctx context.Context, by catalog.Principal, all query.Selection, check func(string) error) iter.Seq2[*retrieve.Described, error] {
+	return func(yield func(*retrieve.Described, error) bool) {
+		for i, uid := range all.StudyInstanceUIDs {
+			_, _, err := s.PlanDisc(ctx, by, all.StudyInstanceUIDs[max(i-1, 0):i+1])
+			if err == nil && check != nil {
+				err = check(uid)
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			one := all
+			one.StudyInstanceUIDs, one.Filter = []string{uid}, func(in *retrieve.Instance) bool { return !in.Whose().Stray }
+			for found, err := range s.cfg.Query.LeanHeaders(ctx, by, one) {
+				if !yield(found, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
