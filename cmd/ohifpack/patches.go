@@ -38,6 +38,9 @@ var imagePatches = []patch{
 	{app, `let { columnPixelSpacing, rowPixelSpacing } = imagePlaneModule;`,
 		`let { columnPixelSpacing: rowPixelSpacing, rowPixelSpacing: columnPixelSpacing } = imagePlaneModule;`, 2},
 
+	// The loader takes the first letter of VOI LUT Function for its value, and then refuses the image.
+	{app, "voiLutModule.voiLUTFunction[0])", "['LINEAR_EXACT', 'SIGMOID'].find(name => name === String(voiLutModule.voiLUTFunction)))", 1},
+
 	// On a phone, the list of series would leave no room for the image.
 	{scripts, `leftPanelClosed = false,`, `leftPanelClosed = innerWidth < 700,`, 1},
 

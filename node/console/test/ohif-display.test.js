@@ -37,6 +37,9 @@ const objects = [
     "0040A160": ["UT", "No name"], "0040A730": items(contains("TEXT", { "0040A160": ["UT", "Nested finding"] })),
   }))),
   seriesOf(shared, "88.11", "SR", "Broken", report(contains("TEXT", { "0040A160": ["OB", "bytes"] }))),
+  ...["LINEAR", "SIGMOID", "ODD"].map((name) => seriesOf(shared, "1.2", "MG", `Function ${name}`, {
+    ...greyImage(), "00281050": ["DS", 96], "00281051": ["DS", 120], "00281056": ["CS", name],
+  })),
   seriesOf(shared, "66", "OT", "Raw", {}),
   seriesOf(shared, "7", "OT", "No pixels", { ...greyImage(), "7FE00010": undefined }),
 ].flat();
@@ -165,6 +168,14 @@ test("a clinician's visit", async (t) => {
     assert.equal(await inPane(page, "Lossy").count(), 0);
   });
 
+  await t.test("an image is drawn with its VOI LUT Function", async () => {
+    for (const [name, second] of [["LINEAR", 250], ["SIGMOID", 200], ["ODD", 250]]) {
+      await tile(page, `Function ${name}`).dblclick();
+      await inPane(page, `Function ${name}`).waitFor();
+      await seeImage(page, { greys: [250, second, 150, 50] });
+    }
+  });
+
   await t.test("the thumbnail of MONOCHROME1 is no negative", async () => {
     const grey = await tile(page, "Other breast").locator("img").evaluate(async (image) => {
       const small = new OffscreenCanvas(8, 8).getContext("2d");
@@ -224,6 +235,7 @@ test("a clinician's visit", async (t) => {
     const [saved] = (await stored("SR")).filter((instance) => !earlier.includes(instance));
     const metadata = await (await home.request.get(`${saved}/metadata`)).text();
     assert.match(metadata, /Müller\^Anna.*NORTH/);
+    assert.match(metadata, /"0040A123":[^}]*"clinician"/, "the author");
     assert.match(metadata, /"004008EA":[^}]*"{pixels}"/, "the unit");
     const points = JSON.parse(/"00700022":.*?(\[.*?\])/.exec(metadata)[1]);
     assert.deepEqual(points.slice(0, 2).map(Math.round), [32, 24], "the line begins in the middle");

@@ -1,5 +1,6 @@
 // Configures OHIF for the node that serves it.
 
+import { compareExtension } from "./compare.js";
 import { cornerItems, edgeLetters, pixelShape, shownAs } from "./images.js";
 import { noteOverlays } from "./overlays.js";
 import { afterFirstImage, guardedPane, notice, referredImage, showProblem, watchPanes } from "./panes.js";
@@ -99,7 +100,7 @@ async function nameSender(element) {
 console.time("scriptToView"); // OHIF ends this timer, and warns if it is missing
 const config = {
   routerBasename: viewerRoot.pathname,
-  extensions: [],
+  extensions: [compareExtension],
   modes: [],
   customizationService: [{
     "ohif.tours": { $set: [] }, // the build removes the tour's library

@@ -63,7 +63,12 @@ export function guardedPane(react) {
       const study = sets[0]?.StudyInstanceUID;
       if (this.state.failed) return notice(react, "OHIF cannot show this object, because it cannot read its content.", study);
       if (study && sets.every((set) => set.unsupported)) return notice(react, "OHIF cannot show this kind of object.", study);
-      return react.createElement(content, props);
+      const h = react.createElement, pane = h(content, props);
+      const title = wanted.length > 0 && ["SR", "DOC"].includes(sets[0]?.Modality) && sets[0].instance?.SeriesDescription;
+      if (!title) return pane;
+      // The description of a report has its status and its date.
+      const kind = /^(Replaced|Preliminary|Cancelled)/.test(title) ? "report-title not-final" : "report-title";
+      return h("div", { className: "report-pane" }, h("p", { className: kind }, title), h("div", null, pane));
     }
   });
 }

@@ -1,10 +1,11 @@
 // Stores what the user has made in OHIF. OHIF lists the object only after this has succeeded.
 
 import { showProblem } from "./panes.js";
-import { byLink, dicomWeb, may } from "./session.js";
+import { byLink, dicomWeb, may, user } from "./session.js";
 
 /** @import {Instance} from "./images.js" */
 
+const nameLengthMax = 64;
 const identifying = {
   StudyDate: "00080020", AccessionNumber: "00080050", PatientName: "00100010", PatientID: "00100020",
   IssuerOfPatientID: "00100021", PatientBirthDate: "00100030", PatientSex: "00100040",
@@ -50,6 +51,9 @@ async function identifyAndStore(object, store) {
   if (object.Modality === "SR") { // OHIF shows only the last report of a series
     const [high, low] = crypto.getRandomValues(new BigUint64Array(2));
     object.SeriesInstanceUID = `2.25.${(high << 64n) | low}`;
+    for (const item of [object.ContentSequence ?? []].flat()) { // OHIF names nobody as the observer
+      if (item.ValueType === "PNAME" && user) item.PersonName = user.replace(/[\\^=]/g, " ").slice(0, nameLengthMax);
+    }
   }
   const request = new XMLHttpRequest();
   await store(request).catch((error) => {

@@ -15,7 +15,7 @@ export const may = { save: false, download: !byLink };
 const checkMillis = 15000;
 let checking = false;
 /** @type {string | undefined} who opened the viewer */
-let user;
+export let user;
 let hadEmergency = false;
 /** Whether the user has worked since the last check. Work on loaded images sends no request. */
 let worked = false;
