@@ -12,3 +12,13 @@ export function ohifURL(studyUID, seriesUID) {
   if (seriesUID) query.set("initialSeriesInstanceUID", seriesUID);
   return `ohif/viewer?${query}`;
 }
+
+/**
+ * @param {string} studyUID
+ * @param {string} earlierUID
+ * @returns {string} the address that opens two studies side by side
+ */
+export function compareURL(studyUID, earlierUID) {
+  const query = { StudyInstanceUIDs: `${studyUID},${earlierUID}`, hangingProtocolId: "osteon-compare" };
+  return `ohif/viewer?${new URLSearchParams(query)}`;
+}

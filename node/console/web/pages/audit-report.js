@@ -30,7 +30,7 @@ const deeds = Object.entries({
 
 /** @type {Record<string, string>} */
 const kinds = {
-  link: "Shared link", ae: "Device", token: "Program with a token", destination: "Automatic delivery",
+  link: "Shared link", ae: "Device", token: "Program with a token", destination: "Destination",
   anonymous: "Not signed in",
 };
 
@@ -129,12 +129,13 @@ function who({ kind, name, note: remark, shared_by: sharer, through }) {
  * @param {Reader} reader
  * @returns {Content}
  */
-function what({ did, studies, sent_to: destinations, emergencies }) {
+function what({ did, studies, sends, emergencies }) {
   const all = deeds.filter(([deed]) => did?.includes(deed));
   // Whoever saw the images saw their thumbnails and the name too.
   const implied = did?.includes("viewed") ? ["previewed", "listed"] : ["listed"];
   const shown = all.filter(([deed], i) => i === 0 || !implied.includes(deed));
-  const details = [studies && count(studies.length, "study"), destinations && `Sent to ${list(destinations)}`];
+  const sent = Object.entries(sends ?? {}).map(([to, uids]) => `Sent to ${to}: ${count(uids?.length ?? 0, "study")}`);
+  const details = [studies && count(studies.length, "study"), ...sent];
   return [
     h("div", null, shown.map(([, words]) => words).join(" · ")), note(details.filter(Boolean).join(" · ")),
     emergencies?.map((reason) => h("div", null, badge("warn", "Emergency"), " ", reason)),

@@ -8,12 +8,13 @@ import { load } from "../lib/load.js";
 import { href, patientHref } from "../lib/route.js";
 import { access, may } from "../lib/session.js";
 import { banner, button, card, empty, linkButton, note, pageHeader, row, table } from "../lib/ui.js";
+import { patientButtons } from "./bulk/bar.js";
 import { patientActions } from "./curation.js";
 import { linkedIdentities, linkPatient } from "./curation/links.js";
 import { idRefusal, patientKey, patientLabel } from "./curation/shared.js";
 import { addDocumentButton } from "./import/document.js";
 import { cautionBanner } from "./study/caution.js";
-import { birthAndSex, cautionBadges, modalityBadges, patientName, studyLink, viewLink } from "./studyline.js";
+import { birthAndSex, cautionBadges, compareLink, modalityBadges, patientName, studyLink, viewLink } from "./studyline.js";
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Fetching} from "../lib/load.js" */
@@ -60,6 +61,11 @@ export default function patient({ query, signal }) {
       && addDocumentButton({ patient: key }, [["Patient", `${patientName(own)} · ${patientLabel(key)}`]], reload);
     if (adding) actions.unshift(adding);
     if (report) actions.push(report);
+    const sound = certain.filter((study) => !study.mixed);
+    const leaving = sound.length > 0 && !cut && row(patientButtons({
+      studies: sound.map((s) => s.study),
+      patients: Object.fromEntries(sound.map((s) => [s.study, { patient_id: s.patient_id, issuer: s.issuer }])),
+    }), sound.length < all.length && note(`These leave out ${count(all.length - sound.length, "study")} in question.`));
     const unlinked = (/** @type {Study[]} */ found) => found.filter((s) => !identities.some((i) => isOf(s, i)));
     return [
       pageHeader(certain.length > 0 ? patientName(head) : `Patient ${id}`, { back, lead: identity(head), actions }),
@@ -67,7 +73,7 @@ export default function patient({ query, signal }) {
       certain.length < all.length
         && cautionBanner(`${count(all.length - certain.length, "study")} here may be another person's`),
       disagreement(certain),
-      card({ title: "Timeline" }, h("p", { class: "muted" }, summary(all)), timeline(all, head)),
+      card({ title: "Timeline" }, h("p", { class: "muted" }, summary(all)), leaving, timeline(all, head)),
       linkedIdentities(identities, reload),
       sameID(others),
       head.birth_date && load(signal, (options) => fetchNamesakes(head, options), (s) => namesakes(unlinked(s))),
@@ -193,16 +199,17 @@ function timeline(studies, head) {
   const yearOf = (/** @type {Study} */ study) => study.date.slice(0, "2024".length) || "No date";
   return h("div", { class: "timeline" }, distinct(studies.map(yearOf)).map((year) => [
     h("h3", null, year),
-    h("ol", null, studies.filter((study) => yearOf(study) === year).map((study) => entry(study, head))),
+    h("ol", null, studies.filter((study) => yearOf(study) === year).map((study) => entry(study, head, studies))),
   ]));
 }
 
 /**
  * @param {Study} study
  * @param {Study} latest the study whose name and date of birth head the page
+ * @param {Study[]} all
  * @returns {HTMLElement}
  */
-function entry(study, latest) {
+function entry(study, latest, all) {
   const otherBirth = study.birth_date && study.birth_date !== latest.birth_date;
   const differs = otherBirth || patientName(study).toLowerCase() !== patientName(latest).toLowerCase();
   const details = [
@@ -216,6 +223,7 @@ function entry(study, latest) {
     h("div", { class: "timeline-study" },
       row(studyLink(study), modalityBadges(study), cautionBadges(study)),
       note(details.filter(Boolean).join(" · ")),
+      study === all[0] && row(compareLink(study, all, "small")),
       differs && note(`Recorded as ${patientName(study)}${otherBirth ? `, born ${dicomDate(study.birth_date)}` : ""}`)),
     viewLink(study));
 }

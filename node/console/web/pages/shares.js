@@ -12,6 +12,7 @@ import { inServerPages, nameOf, studyLabel } from "./curation/shared.js";
 import { editLetterhead } from "./share/letterhead.js";
 import { stateBadge, uploadLinkButton, uploadLinks } from "./share/uploadlinks.js";
 import { text } from "./study/dicomweb.js";
+import { contents } from "./leaving.js";
 
 /** @import {Answer} from "../lib/api.js" */
 /** @import {Content} from "../lib/dom.js" */
@@ -87,7 +88,8 @@ function studyCell(link, studies) {
  * @returns {string}
  */
 function terms(link) {
-  return [link.download ? "Download" : "View only", link.has_pin && "PIN", link.profile && `De-identified (${link.profile})`]
+  const content = link.content !== "final" && contents.find(([value]) => value === link.content)?.[1];
+  return [link.download ? "Download" : "View only", content, link.has_pin && "PIN", link.profile && `De-identified (${link.profile})`]
     .filter(Boolean).join(" · ");
 }
 

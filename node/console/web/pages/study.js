@@ -1,6 +1,6 @@
 // The page of one study: its series with a viewer, its attributes, and how safely it is stored.
 
-import { get } from "../lib/api.js";
+import { get, post, url } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, dicomDate, dicomTime, personName } from "../lib/format.js";
 import { load } from "../lib/load.js";
@@ -16,17 +16,19 @@ import { addDocumentButton } from "./import/document.js";
 import { studyLabels } from "./labels.js";
 import { shareButton } from "./share/create.js";
 import { cautionBanner, missingBanner } from "./study/caution.js";
-import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
+import { fetchStudy, text } from "./study/dicomweb.js";
 import { saveLink } from "./study/documents.js";
 import { sendButton } from "./study/send.js";
 import { keyImageButton } from "./keyimage.js";
 import { seriesBrowser, seriesName, successive } from "./study/series.js";
 import { storageView } from "./study/storage.js";
+import { compareLink } from "./studyline.js";
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Visit} from "../lib/route.js" */
 /** @import {Dataset, Series} from "./study/dicomweb.js" */
 
+const priorsMax = 200;
 const back = { label: "Studies", href: href("/studies") };
 
 /** @type {Record<string, string | undefined>} */
@@ -59,7 +61,7 @@ export default function studyPage({ params: { uid }, signal }) {
       is.stale && banner("warn", "This node is cut off from the other sites",
         h("p", null, "Images and changes that arrived elsewhere since then may be missing here.")),
       may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing,
-        (one, image) => [keyImageButton(image, reload), fineActions({ study: uid, series: one, image }, reload)]),
+        (one, image) => [keyImageButton(image, reload), fineActions({ study: uid, patient: patientName(study), series: one, image }, reload)]),
       h("div", { class: "grid study-cards" },
         card({ title: "About this study" }, about(study, series), studyLabels(uid, showing),
           actions(uid, study, series, reload)),
@@ -112,6 +114,7 @@ function header(uid, study, series, reload, signal) {
     lead: [person, subject].map((words) => h("p", null, words.filter(Boolean).join(" · "))),
     actions: [may("retrieve") && [
       access.ohif && linkButton("Open in OHIF", ohifURL(uid), { kind: "primary", icon: "external", newTab: true }),
+      access.ohif && id && compareButton(uid, id, issuer, signal),
       programButtons(uid, signal),
     ]],
   });
@@ -121,9 +124,25 @@ function header(uid, study, series, reload, signal) {
     sendButton(uid, summary),
     addDocumentButton({ study: uid }, summary, reload),
     may("retrieve") && [
-      saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),
+      saveLink("Download ZIP", url("/api/v1/studies/{uid}/files", { path: { uid }, query: { content: "current" } }), ""),
       deidentifiedButton(uid),
     ]);
+}
+
+/**
+ * @param {string} uid
+ * @param {string} id the Patient ID
+ * @param {string} issuer
+ * @param {AbortSignal} signal
+ * @returns {HTMLElement} a place that gets the button once the earlier studies are known
+ */
+function compareButton(uid, id, issuer, signal) {
+  const place = h("span", { hidden: true });
+  post("/api/v1/search/list", { patient_id: id, limit: priorsMax }, { signal }).then(({ studies }) => {
+    const own = studies?.filter((s) => s.patient_id === id && s.issuer === issuer) ?? [];
+    place.replaceWith(compareLink(own.find((s) => s.study === uid), own) || "");
+  }, () => place.remove()); // the patient's page shows the error
+  return place;
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { h } from "../lib/dom.js";
 import { dicomDate, personName } from "../lib/format.js";
-import { ohifURL } from "../lib/ohif.js";
+import { compareURL, ohifURL } from "../lib/ohif.js";
 import { studyHref } from "../lib/route.js";
 import { access, may } from "../lib/session.js";
 import { badge, linkButton } from "../lib/ui.js";
@@ -88,4 +88,22 @@ export function viewLink(study) {
   return Boolean(access.ohif) && may("retrieve") && !onlyDocuments && linkButton("View", ohifURL(study.study), {
     kind: "small", newTab: true, name: `View ${study.description || "the study"} of ${patientName(study)} in OHIF`,
   });
+}
+
+/**
+ * Chooses the latest earlier study of a shared modality, or else of any. Neither may be in question.
+ * @param {Study | undefined} study
+ * @param {Study[]} all the studies of its patient
+ * @param {string} [kind]
+ * @returns {HTMLElement | false} a link that opens both side by side in OHIF
+ */
+export function compareLink(study, all, kind) {
+  const imaged = (/** @type {Study} */ s) => modalities(s).filter((code) => !documents.includes(code));
+  const isSound = (/** @type {Study} */ s) => !s.doubted && !s.mixed && s.date !== "" && imaged(s).length > 0;
+  if (!study || !isSound(study) || !access.ohif || !may("retrieve")) return false;
+  const time = (/** @type {Study} */ s) => s.date + s.time;
+  const earlier = all.filter((s) => isSound(s) && time(s) < time(study)).sort((a, b) => time(b).localeCompare(time(a)));
+  const prior = earlier.find((s) => imaged(s).some((code) => imaged(study).includes(code))) ?? earlier.at(0);
+  return prior !== undefined && linkButton(`Compare with ${imaged(prior)[0]} of ${dicomDate(prior.date)}`,
+    compareURL(study.study, prior.study), { kind, icon: "external", newTab: true });
 }

@@ -8,6 +8,7 @@ import { count } from "../../lib/format.js";
 import { may } from "../../lib/session.js";
 import { button, row } from "../../lib/ui.js";
 import { suggestLabels } from "../labels.js";
+import { leavingFields } from "../leaving.js";
 import { identityChoice, sendDialog } from "../study/send.js";
 import { createLinks, linkFields } from "./links.js";
 import { showBatch, zipLink } from "./progress.js";
@@ -18,6 +19,7 @@ import { showBatch, zipLink } from "./progress.js";
 
 /** @typedef {Body<"/api/v1/batches", "post">} Request */
 /** @typedef {(task: Request) => Promise<Batch>} Start */
+/** @typedef {Pick<Request, "studies" | "patients" | "matches">} Chosen */
 
 const reasonLengthMax = 200;
 
@@ -29,21 +31,36 @@ const reasonLengthMax = 200;
 export function bulkBar(selection, reload) {
   const isList = "studies" in selection;
   const what = isList ? count(selection.studies.length, "study") : `all ${count(selection.total, "match", "matches")}`;
-  /** @type {Start} */
-  const start = (task) => post("/api/v1/batches",
-    { ...task, ...(isList ? selection : { matches: selection.matches }) }, { reason: task.reason });
+  const chosen = isList ? selection : { matches: selection.matches }, start = starter(chosen);
   const kind = "small";
   return row(
-    may("send") && button("Send…", () => send(what, start), { kind, icon: "upload" }),
-    may("share") && button("Share…", () => share(what, start), { kind, icon: "link" }),
-    may("retrieve") && button("Download…", () => download(what, start), { kind, icon: "download" }),
+    may("send") && button("Send…", () => send(what, chosen), { kind, icon: "upload" }),
+    may("share") && button("Share…", () => share(what, chosen), { kind, icon: "link" }),
+    may("retrieve") && button("Download…", () => download(what, chosen), { kind, icon: "download" }),
+    may("retrieve") && button("Make a disc…", () => disc(what, chosen), { kind, icon: "download" }),
     may("hold") && button("Hold…", () => hold(what, start), { kind, icon: "lock" }),
     may("annotate") && button("Label…", () => label(what, start, reload), { kind, icon: "edit" }));
 }
 
-/** @type {(what: string, start: Start) => Promise<unknown>} */
-const send = (what, start) =>
-  sendDialog(`Send ${what}`, null, async (choice) => showBatch(await start({ action: "send", ...choice })));
+/**
+ * @param {Chosen} chosen the studies of one patient
+ * @returns {Content[]} the buttons of that patient's page
+ */
+export function patientButtons(chosen) {
+  const what = count(chosen.studies?.length ?? 0, "study");
+  return [
+    may("retrieve") && button("Make a disc…", () => disc(what, chosen), { icon: "download" }),
+    may("share") && button("Share…", () => share(what, chosen), { icon: "link" }),
+    may("send") && button("Send…", () => send(what, chosen), { icon: "upload" }),
+  ];
+}
+
+/** @type {(chosen: Chosen) => Start} */
+const starter = (chosen) => (task) => post("/api/v1/batches", { ...task, ...chosen }, { reason: task.reason });
+
+/** @type {(what: string, chosen: Chosen) => Promise<unknown>} */
+const send = (what, chosen) =>
+  sendDialog(`Send ${what}`, null, chosen, async (choice) => showBatch(await starter(chosen)({ action: "send", ...choice })));
 
 /** @returns {Promise<ReturnType<typeof identityChoice>>} */
 async function identityField() {
@@ -53,36 +70,55 @@ async function identityField() {
 
 /**
  * @param {string} what
- * @param {Start} start
+ * @param {Chosen} chosen
  * @returns {Promise<boolean>}
  */
-async function share(what, start) {
-  const identity = await identityField(), options = linkFields();
+async function share(what, chosen) {
+  const identity = await identityField(), options = linkFields(), leaving = leavingFields({ action: "share", ...chosen });
   return formDialog({
-    title: `Share ${what}`, verb: "Create the links", content: [identity.element, options.content],
+    title: `Share ${what}`, verb: "Create the links", content: [leaving.content, identity.element, options.content],
     submit: async () => {
-      const batch = await start({ action: "share", profile: identity.menu.value });
+      const batch = await starter(chosen)({ action: "share", profile: identity.menu.value, content: leaving.menu.value });
       showBatch(batch, await createLinks(batch.id, options.read()));
     },
-  });
+  }).finally(leaving.close);
+}
+
+/**
+ * @param {Batch} batch
+ * @returns {void}
+ */
+function fetchZIP(batch) {
+  showBatch(batch);
+  if (batch.parts === 1 && batch.waiting > 0) zipLink(batch, 1).click();
 }
 
 /**
  * @param {string} what
- * @param {Start} start
+ * @param {Chosen} chosen
  * @returns {Promise<boolean>}
  */
-async function download(what, start) {
-  const identity = await identityField();
+async function download(what, chosen) {
+  const identity = await identityField(), leaving = leavingFields({ action: "download", ...chosen });
   return formDialog({
     title: `Download ${what}`, verb: "Download",
-    content: [h("p", null, "You get a ZIP with one folder for each study."), identity.element],
-    submit: async () => {
-      const batch = await start({ action: "download", profile: identity.menu.value });
-      showBatch(batch);
-      if (batch.parts === 1 && batch.waiting > 0) zipLink(batch, 1).click();
-    },
-  });
+    content: [h("p", null, "You get a ZIP with one folder for each study."), leaving.content, identity.element],
+    submit: async () => fetchZIP(await starter(chosen)({ action: "download", profile: identity.menu.value, content: leaving.menu.value })),
+  }).finally(leaving.close);
+}
+
+/**
+ * @param {string} what
+ * @param {Chosen} chosen
+ * @returns {Promise<boolean>}
+ */
+function disc(what, chosen) {
+  const task = { action: "download", disc: true }, leaving = leavingFields({ ...task, ...chosen });
+  return formDialog({
+    title: `Make a disc of ${what}`, verb: "Download the disc",
+    content: [h("p", null, "You get a ZIP. Unpack it onto a disc or a USB stick. Its page INDEX.HTM opens in any browser."), leaving.content],
+    submit: async () => fetchZIP(await starter(chosen)({ ...task, content: leaving.menu.value })),
+  }).finally(leaving.close);
 }
 
 /**

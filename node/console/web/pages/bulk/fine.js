@@ -22,11 +22,11 @@ const nouns = { KO: "selection", PR: "presentation state", SR: "report", DOC: "d
  */
 
 /**
- * @param {{study: string, series: Series, image: () => Instance}} shown image returns the one on screen
+ * @param {{study: string, patient: string, series: Series, image: () => Instance}} shown image returns the one on screen
  * @param {() => unknown} reload called after a change
  * @returns {Content}
  */
-export function fineActions({ study, series, image }, reload) {
+export function fineActions({ study, patient, series, image }, reload) {
   const name = [series.number && `Series ${series.number}`, series.description || series.modality].filter(Boolean).join(", ");
   // Under key images, the buttons act on the selection and not on the picture that it shows.
   const noun = nouns[series.modality] ?? "image";
@@ -38,7 +38,7 @@ export function fineActions({ study, series, image }, reload) {
       label: `${number ? `Instance ${number}` : `The ${noun} on screen`}${frames > 1 ? ` with all ${frames} frames` : ""} (${name})`,
     };
   };
-  const sendSeries = () => sendStudy(study, [["Only", name], ["Content", count(series.size, "object")]], series.uid);
+  const sendSeries = () => sendStudy(study, [["Patient", patient], ["Only", name], ["Content", count(series.size, "object")]], series.uid);
   return [
     may("send") && button("Send series…", sendSeries, { kind: "small" }),
     may("curate") && button(`Move ${noun}…`, () => moveImage(target(), reload), { kind: "small" }),

@@ -54,7 +54,7 @@ function preview(uid, profile, signal) {
         ["Unchecked pixels", unchecked > 0 ? `${count(unchecked, "image")}. Look for burned-in names.` : "None"],
       ]),
       held.length > 0 && heldBack(held),
-      leaving > 0 && row(saveLink("Download ZIP", url("/api/v1/studies/{uid}/deidentified", request), "", "primary")),
+      leaving > 0 && row(saveLink("Download ZIP", url("/api/v1/studies/{uid}/deidentified", { ...request, query: { ...request.query, content: "current" } }), "", "primary")),
     ];
   });
 }

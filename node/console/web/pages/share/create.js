@@ -8,6 +8,7 @@ import { moment } from "../../lib/format.js";
 import { href } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
 import { banner, button, command, facts, linkButton, messageOf, note, row } from "../../lib/ui.js";
+import { leavingFields } from "../leaving.js";
 import { qrCode, sheet } from "./sheet.js";
 import { unseenWarning } from "./unseen.js";
 
@@ -41,11 +42,14 @@ async function share(study, series, about) {
   const download = h("input", { type: "checkbox" });
   const identity = identityField();
   const closed = new AbortController();
+  const leaving = leavingFields({ action: "share", studies: [study] }, { named: true });
+  closed.signal.addEventListener("abort", leaving.close);
   await formDialog({
     title: "Share by link",
     verb: "Create the link",
     content: [
       facts(about),
+      leaving.content,
       unseenWarning(series, closed.signal),
       field("For whom", recipient, "Optional. The note helps you find the link later. The recipient does not see it."),
       field("Valid for", valid),
@@ -56,7 +60,7 @@ async function share(study, series, about) {
     ],
     submit: async () => showLink(await post("/api/v1/shares", {
       studies: [study], valid: valid.value, pin: pin.checked, download: download.checked,
-      profile: identity.menu.value, note: recipient.value.trim(),
+      profile: identity.menu.value, note: recipient.value.trim(), content: leaving.menu.value,
     })),
   }).finally(() => closed.abort());
 }

@@ -5,7 +5,7 @@
 import { RequestError, send, url } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { load } from "../../lib/load.js";
-import { banner, empty, facts, linkButton, messageOf, note, row } from "../../lib/ui.js";
+import { banner, button, empty, facts, linkButton, messageOf, note, row } from "../../lib/ui.js";
 import { downloadURL, fetchText, offers } from "./dicomweb.js";
 
 /** @import {Content} from "../../lib/dom.js" */
@@ -208,7 +208,8 @@ function report(text) {
         value ? [h("span", { class: "report-name" }, `${name}: `), value] : words);
       line.style.setProperty("--indent", String(indent));
       return line;
-    })));
+    })),
+    row(button("Print the report", () => print(), { icon: "document", kind: "small" })));
 }
 
 /**

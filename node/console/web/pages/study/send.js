@@ -6,7 +6,9 @@ import { field, select } from "../../lib/form.js";
 import { href } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
 import { button, empty, facts, linkButton, toast } from "../../lib/ui.js";
+import { leavingFields } from "../leaving.js";
 
+/** @import {Body} from "../../lib/api.js" */
 /** @import {Content} from "../../lib/dom.js" */
 
 /**
@@ -25,7 +27,7 @@ export function sendButton(study, about) {
  * @returns {Promise<void>}
  */
 export function sendStudy(study, about, series) {
-  return sendDialog("Send to another system", facts(about), async (choice) => {
+  return sendDialog("Send to another system", facts(about), series ? null : { studies: [study] }, async (choice) => {
     await post("/api/v1/sends", { studies: [study], series, ...choice });
     toast(`The ${series ? "series" : "study"} is queued for ${choice.to}.`, "good",
       linkButton("Show progress", href("/sends", { study }), { kind: "small" }));
@@ -33,13 +35,14 @@ export function sendStudy(study, about, series) {
 }
 
 /**
- * Asks for a destination and a profile.
+ * Asks for a destination, a content and a profile.
  * @param {string} title
- * @param {Content} about
- * @param {(choice: {to: string, profile: string}) => Promise<unknown>} submit
+ * @param {Content} about names the patient, unless it is null
+ * @param {Pick<Body<"/api/v1/batches", "post">, "studies" | "matches"> | null} selection null for one series
+ * @param {(choice: {to: string, profile: string, content?: string}) => Promise<unknown>} submit
  * @returns {Promise<void>}
  */
-export async function sendDialog(title, about, submit) {
+export async function sendDialog(title, about, selection, submit) {
   const { destinations, profiles } = await get("/api/v1/sends/choices");
   if (!destinations?.length) {
     showDialog({ title, content: empty("No destination is registered", "An admin registers it as a device with an address or a DICOMweb URL.") });
@@ -49,10 +52,11 @@ export async function sendDialog(title, about, submit) {
   const to = select([["", "Choose…"]], "", { required: true });
   to.append(...destinations.map((each) => new Option(each.protocol === "dicomweb" ? `${each.title} (DICOMweb)` : each.title, each.title)));
   const identity = identityChoice(profiles ?? [], "Sent as it is");
+  const leaving = selection && leavingFields({ action: "send", ...selection }, { named: about !== null });
   await formDialog({
-    title, verb: "Send", content: [about, field("Destination", to), identity.element],
-    submit: () => submit({ to: to.value, profile: identity.menu.value }),
-  });
+    title, verb: "Send", content: [about, field("Destination", to), leaving?.content, identity.element],
+    submit: () => submit({ to: to.value, profile: identity.menu.value, content: leaving?.menu.value }),
+  }).finally(leaving?.close);
 }
 
 /**
