@@ -143,6 +143,9 @@ func try(ctx context.Context, client *everyday.Client, a group.Archive, uid stri
 		"id": patient, "patient": patient, "weakest": "5", "at": a.Now.Format(time.DateOnly),
 		"site": "a", "profile": "basic",
 	}
+	if route.Path == "/v1/disc" { // the patient also has a study that the migration has yet to copy
+		values = map[string]string{"studies": uid}
+	}
 	for _, name := range route.Query {
 		if values[name] != "" {
 			path += "&" + name + "=" + values[name]
