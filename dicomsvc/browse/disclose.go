@@ -82,6 +82,7 @@ func mark(ctx context.Context, cautions *query.Cautions, study *Study) error {
 		return err
 	}
 	study.Doubted, study.Mixed, study.Resent, study.Missing = c.Doubted, c.Mixed, c.Resent, c.Missing
+	study.Placeholder = catalog.PlaceholderID(study.PatientID)
 	study.Unavailable, err = cautions.Unavailable(ctx, study.UID)
 	return err
 }

@@ -31,6 +31,8 @@ type Study struct {
 	Received time.Time `json:"received"`
 	// Awaited is set if a migration has not copied the whole study yet. Opening the study copies it.
 	Awaited bool `json:"awaited,omitempty"`
+	// Placeholder is set if the Patient ID names nobody, so that its other studies may be strangers'.
+	Placeholder bool `json:"placeholder,omitempty"`
 	// Doubted, Mixed, Resent and Missing are those of query.Caution.
 	Doubted bool `json:"doubted,omitempty"`
 	Mixed   bool `json:"mixed,omitempty"`

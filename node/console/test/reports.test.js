@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
-import { checkAccessible, eventually, openConsole, shot, startRing, study } from "./harness.js";
+import { checkAccessible, eventually, openConsole, shot, startRing, study, visit } from "./harness.js";
 
 const ct = study({ id: "P1", issuer: "NORTH", slices: 1 });
 const earlier = study({ id: "P1", issuer: "NORTH", date: "20240301", accession: "E1", description: "CT Before", slices: 1 });
@@ -78,6 +78,12 @@ test("one button compares a study with the earlier one", async (t) => {
   await panes.first().getByText(/2026/).waitFor();
   assert.equal(await panes.count(), 2);
   await shot(page, "ohif-compared");
+
+  const unnamed = ["20240301", "20260115"].map((date) => study({ id: "UNKNOWN", name: "Unknown^Male", date, accession: date, slices: 1 }));
+  await ring.store(unnamed.flatMap(({ files }) => files));
+  await visit(home, "/patient?id=UNKNOWN");
+  await home.getByText("2 studies").waitFor();
+  assert.equal(await home.getByRole("link", { name: /^Compare with/ }).count(), 0, "a placeholder is no patient");
 });
 
 const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
@@ -107,7 +113,7 @@ test("a clerk makes a patient's disc, and is warned of several patients", async 
   const dialog = page.getByRole("dialog").last();
   await page.getByLabel("Select this page").check();
   await press(page, "Make a disc…");
-  await dialog.getByText("These studies belong to 2 patients").waitFor();
+  await dialog.getByText(/These studies belong to \d patients/).waitFor();
   await press(dialog, "Download the disc");
   await dialog.getByText(/disc is for one patient/).waitFor();
   await shot(page, "disc-refused");

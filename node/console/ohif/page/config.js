@@ -20,7 +20,7 @@ function requestFailed(error) {
 
 /**
  * Drops the priors that are in question or name two patients, and all priors of a study in
- * question. If the node cannot tell, OHIF gets the error and lists no priors.
+ * question or under a placeholder ID. If the node cannot tell, OHIF gets the error and lists no priors.
  * @template {{studyInstanceUid: string, mrn: string}} Study
  * @param {Study} current
  * @param {Study[]} studies those with the ID and the issuer of current
@@ -33,10 +33,10 @@ async function certainPriors(current, studies) {
     body: JSON.stringify({ patient_id: current.mrn, limit: 1000 }),
   });
   if (!response.ok) throw new Error(`check the patient's earlier studies: status ${response.status}`);
-  /** @type {{study: string, doubted?: boolean, mixed?: boolean}[]} */
+  /** @type {{study: string, doubted?: boolean, mixed?: boolean, placeholder?: boolean}[]} */
   const listed = (await response.json()).studies ?? [];
   const certain = new Set(listed
-    .filter(({ study, doubted, mixed }) => !doubted && (!mixed || study === current.studyInstanceUid))
+    .filter(({ study, doubted, mixed, placeholder }) => !doubted && !placeholder && (!mixed || study === current.studyInstanceUid))
     .map(({ study }) => study));
   return certain.has(current.studyInstanceUid) ? studies.filter((s) => certain.has(s.studyInstanceUid)) : [current];
 }

@@ -91,7 +91,8 @@ export function viewLink(study) {
 }
 
 /**
- * Chooses the latest earlier study of a shared modality, or else of any. Neither may be in question.
+ * Chooses the latest earlier study of a shared modality, or else of any. Neither may be in question,
+ * or have a placeholder as its Patient ID.
  * @param {Study | undefined} study
  * @param {Study[]} all the studies of its patient
  * @param {string} [kind]
@@ -99,7 +100,7 @@ export function viewLink(study) {
  */
 export function compareLink(study, all, kind) {
   const imaged = (/** @type {Study} */ s) => modalities(s).filter((code) => !documents.includes(code));
-  const isSound = (/** @type {Study} */ s) => !s.doubted && !s.mixed && s.date !== "" && imaged(s).length > 0;
+  const isSound = (/** @type {Study} */ s) => !s.doubted && !s.mixed && !s.placeholder && s.date !== "" && imaged(s).length > 0;
   if (!study || !isSound(study) || !access.ohif || !may("retrieve")) return false;
   const time = (/** @type {Study} */ s) => s.date + s.time;
   const earlier = all.filter((s) => isSound(s) && time(s) < time(study)).sort((a, b) => time(b).localeCompare(time(a)));
