@@ -198,7 +198,7 @@ func TestDCMTKRuleKeepsWhatItDoesNotName(t *testing.T) {
 	s := newShift(t, "")
 	s.send(9, 1, annRoe)
 	s.rule("tidy", "--from", "CT1", "--set", "IssuerOfPatientID=N", "--replace", "AccessionNumber=/^0+//")
-	requests := []*dicom.Dataset{dicom.ItemWith(dicom.AccessionNumber, "G2")}
+	requests := []*dicom.Dataset{dicom.ItemWith(dicom.AccessionNumber, "001"), dicom.ItemWith(dicom.AccessionNumber, "G2")}
 	values := []any{dicom.Allergies, "IODINE", dicom.PatientComments, "DEAF", dicom.AccessionNumber, "001", dicom.RequestAttributesSequence, requests}
 	study := s.send(1, 1, "A1 SCANNER1 ROE^ANN^MARIE 19700101 F", values...)
 	s.awaitCorrections("tidy", 2)
@@ -207,6 +207,9 @@ func TestDCMTKRuleKeepsWhatItDoesNotName(t *testing.T) {
 	}
 	s.report("G2")
 	s.awaitReports(study, 1)
+	if got := s.find("-S", "0008,0052=STUDY", "AccessionNumber=001"); strings.Contains(got, "(Pending)") {
+		t.Errorf("the number that the rule has replaced finds %s", got)
+	}
 }
 
 func TestDCMTKRuleAndAResend(t *testing.T) {
@@ -218,8 +221,34 @@ func TestDCMTKRuleAndAResend(t *testing.T) {
 	s.awaitCorrections("tidy", 2)
 	s.send(1, 1, own, append(pixels, dicom.AccessionNumber, "002", dicom.PatientName, "ROE^ANN^MARIE")...)
 	if made := s.resolve("serve"); !strings.Contains(fmt.Sprint(made.Touched.Consequences), "rule") {
-		t.Errorf("the answer does not say that the rule's value is replaced: %+v", made)
+		t.Errorf("the answer does not say that the rule's value is replaced: %+v", made.Touched.Consequences)
 	}
 	s.wantEverywhere(study, 1, dicom.PatientName, "ROE^ANN^MARIE")
 	s.wantEverywhere(study, 1, dicom.IssuerOfPatientID, "N")
+}
+
+func TestDCMTKRuleForANameAndAResend(t *testing.T) {
+	s := newShift(t, "--corrects-own")
+	s.rule("title", "--from", "CT1", "--replace", "PatientName=/^DR //")
+	study := s.send(1, 1, annRoe, dicom.PatientName, "DR ROE^ANN")
+	s.awaitCorrections("title", 1)
+	s.wantEverywhere(study, 1, dicom.PatientName, "ROE^ANN")
+	s.send(1, 1, annRoe, dicom.PatientName, "DR ROE^ANN^MARIE")
+	if made := s.resolve("serve"); !strings.Contains(fmt.Sprint(made.Touched.Consequences), "rule") {
+		t.Errorf("the answer does not say that the rule's value is replaced: %+v", made.Touched.Consequences)
+	}
+}
+
+func TestDCMTKTrustedResendKeepsAFormerPatientsReportInQuestion(t *testing.T) {
+	s := newShift(t, "--corrects-own")
+	study := s.send(1, 1, annRoe, dicom.AccessionNumber, "R1")
+	s.report("R1")
+	s.awaitReports(study, 1)
+	s.send(1, 1, bobPoe, dicom.AccessionNumber, "R1")
+	s.resolve("serve")
+	s.send(1, 1, bobPoe, dicom.AccessionNumber, "R1", dicom.PatientName, "POE^BOB^JOHN")
+	s.awaitText("study list", "JOHN", true)
+	if got := s.openLink(study)("dicom-web/studies/" + study); strings.Contains(got, "Findings of R1") || !strings.Contains(got, "JOHN") {
+		t.Errorf("the new patient's link has %q", got)
+	}
 }

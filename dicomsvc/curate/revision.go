@@ -169,12 +169,26 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 		d.warnings = append(d.warnings, "The images now disagree on these attributes, and searches keep the earlier value: "+
 			strings.Join(slices.Compact(disputed), ", ")+".")
 	}
+	if err == nil && !overrules {
+		overrules, err = v.changesRuledPatient(ctx)
+	}
 	if overrules {
 		d.warnings = append(d.warnings, "The new values replace those of a rule for the device, and the rule does not apply again. "+
 			"Check them, and use osteon study correct if they need the rule's repair.")
 	}
 	d.isPlain = v.isSamePerson && len(disputed) == 0 && !overrules
 	return cmp.Or(err, v.addMove(ctx, d))
+}
+
+// changesRuledPatient reports whether the versions change an attribute of the patient that a rule has changed.
+func (v *revision) changesRuledPatient(ctx context.Context) (bool, error) {
+	stored, move, err := v.service.catalog.StudyAsStored(ctx, v.items[0].StudyInstanceUID)
+	if move == nil || !move.IsAutomatic() || !strings.HasPrefix(move.Why, catalog.RuleReason) {
+		return false, err
+	}
+	return slices.ContainsFunc(v.patient.agreed(), func(tag dicom.Tag) bool {
+		return !bytes.Equal(catalog.TextIn(stored.PatientAttributes, tag), catalog.TextIn(move.PatientAttributes, tag))
+	}), nil
 }
 
 // noteKept keeps a correction from overwriting the instances of a series that were not sent again.

@@ -57,7 +57,7 @@ func ApplyRuled(ctx context.Context, s *Service, r Ruled) (err error) {
 }
 
 // requireSamePerson refuses to move a study to an ID unless all who have that ID are the study's person.
-// The study gets the name under which the archive knows that person.
+// A study that changes its ID gets the name under which the archive knows that person.
 func (m mover) requireSamePerson(ctx context.Context, d *Decision) (err error) {
 	if catalog.PlaceholderID(d.To.ID) {
 		return fmt.Errorf("%w: the study would have no Patient ID, or a placeholder; give it its patient with osteon study move", status.ErrConflict)
@@ -76,7 +76,9 @@ func (m mover) requireSamePerson(ctx context.Context, d *Decision) (err error) {
 	if err != nil {
 		return err
 	}
-	claims = slices.DeleteFunc(claims, func(c catalog.Claim) bool { return c.Doubt.Study == d.Study })
+	isOwn := func(c catalog.Claim) bool { return c.Doubt.Study == d.Study }
+	keepsID := slices.ContainsFunc(claims, isOwn)
+	claims = slices.DeleteFunc(claims, isOwn)
 	if i := slices.IndexFunc(claims, accepted); i >= 0 {
 		known = claims[i].Filed
 	} else if known.Name == "" && len(claims) > 0 {
@@ -88,7 +90,7 @@ func (m mover) requireSamePerson(ctx context.Context, d *Decision) (err error) {
 	if !catalog.RuleOf(m.catalog).Same(own, known) {
 		return fmt.Errorf("%w: the patient who has that ID may be another person; decide with osteon study move", status.ErrConflict)
 	}
-	if own == known || known.Name == "" {
+	if own == known || known.Name == "" || keepsID {
 		return nil
 	}
 	set, err := dicom.Decode(d.PatientAttributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})

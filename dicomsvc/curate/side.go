@@ -48,7 +48,7 @@ func seriesValues(ctx context.Context, s *Service, d *Decision) ([]byte, error) 
 }
 
 // checkSides compares a correction with the headers of its images. For Laterality alone it stops at
-// the first image without a side, so it reads little of a long series.
+// the first image without a side or a view, so it reads little of a long series.
 func checkSides(ctx context.Context, s *Service, d *Decision) error {
 	side, setsSide := d.Values["Laterality"]
 	_, setsImageSide := d.Values["ImageLaterality"]
@@ -76,7 +76,7 @@ func checkSides(ctx context.Context, s *Service, d *Decision) error {
 			first = header
 		}
 		switch {
-		case own == "" && !setsImageSide && !setsView:
+		case own == "" && header.String(dicom.ViewPosition) == "" && !setsImageSide && !setsView:
 			return nil
 		case setsSide && !setsImageSide && side != "" && own != "" && own != side:
 			return fmt.Errorf("%w: viewers show the images' ImageLaterality, which names another side; correct that too", status.ErrMalformed)

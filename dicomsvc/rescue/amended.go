@@ -49,6 +49,7 @@ const (
 	amendedVersion    = 1 << iota // it is a version
 	amendedNewPatient             // see catalog.Amendment
 	amendedNewStudy
+	amendedSamePerson // only the automatic corrections of edition 7 set it
 
 	amendedFields = 8
 )
@@ -66,6 +67,9 @@ func appendAmended(b []byte, a *catalog.Amended) []byte {
 	}
 	if c.NewStudy {
 		flags |= amendedNewStudy
+	}
+	if c.IsSamePerson {
+		flags |= amendedSamePerson
 	}
 	return appendFields(append(b, flags), c.At, []byte(a.StudyInstanceUID), []byte(a.SeriesInstanceUID), []byte(a.ShownIn), []byte(c.PatientKey.ID),
 		[]byte(c.PatientKey.Issuer), c.PatientAttributes, c.StudyAttributes, c.SeriesAttributes)
@@ -104,12 +108,12 @@ func decodeAmended(b []byte) (a catalog.Amended, ok bool) {
 		return a, false
 	case flags == amendedVersion && len(fields) == 2 && len(fields[0]) == len(a.Version):
 		return catalog.Amended{Version: catalog.VersionID(fields[0]), ServedAs: string(fields[1]), At: at}, true
-	case flags&^(amendedNewPatient|amendedNewStudy) != 0 || len(fields) != amendedFields:
+	case flags&^(amendedNewPatient|amendedNewStudy|amendedSamePerson) != 0 || len(fields) != amendedFields:
 		return a, false
 	}
 	a.StudyInstanceUID, a.SeriesInstanceUID, a.ShownIn = string(fields[0]), string(fields[1]), string(fields[2])
 	a.Change = &catalog.Amendment{
-		NewPatient: flags&amendedNewPatient != 0, NewStudy: flags&amendedNewStudy != 0, At: at,
+		NewPatient: flags&amendedNewPatient != 0, NewStudy: flags&amendedNewStudy != 0, IsSamePerson: flags&amendedSamePerson != 0, At: at,
 		PatientKey:        catalog.PatientKey{ID: string(fields[3]), Issuer: string(fields[4])},
 		PatientAttributes: fields[5], StudyAttributes: fields[6], SeriesAttributes: fields[7],
 	}

@@ -381,7 +381,7 @@ func TestKeyTableIsReadWholeOrNotAtAll(t *testing.T) {
 	b.gone[[32]byte{9}] = place.PackID{10}
 	b.amended = []catalog.Amended{
 		{StudyInstanceUID: "1.2", SeriesInstanceUID: "1.2.1", ShownIn: "1.3", Change: &catalog.Amendment{
-			NewPatient: true, NewStudy: true, PatientKey: catalog.PatientKey{ID: "P", Issuer: "I"}, PatientAttributes: []byte("patient"), StudyAttributes: []byte("study"), SeriesAttributes: []byte{},
+			NewPatient: true, NewStudy: true, IsSamePerson: true, PatientKey: catalog.PatientKey{ID: "P", Issuer: "I"}, PatientAttributes: []byte("patient"), StudyAttributes: []byte("study"), SeriesAttributes: []byte{},
 			At: time.Unix(0, 5).UTC(),
 		}},
 		{Version: catalog.VersionID{4}, ServedAs: "1.2.9", At: time.Unix(0, 6).UTC()},

@@ -27,7 +27,7 @@ type Claim struct {
 	Date string
 
 	own, filed  likeness
-	isAutomatic bool      // the last move only repeats what a device says
+	isAutomatic bool      // all moves only repeat what a device says
 	corrected   time.Time // when the last correction that counts for Filed was made
 }
 
@@ -62,7 +62,7 @@ func (c rulings) claim(study *studyRow) (Claim, error) {
 	a, b := own.applied(was), filed.applied(was)
 	return Claim{
 		Doubt: doubt, First: study.first, ByPerson: filed.byPerson,
-		isAutomatic: slices.ContainsFunc(moves, func(r *CorrectionRecord) bool { return r.ID == doubt.Move && r.IsAutomatic() }),
+		isAutomatic: len(moves) > 0 && !slices.ContainsFunc(moves, func(r *CorrectionRecord) bool { return !r.IsAutomatic() }),
 		Date:        firstOf(textOf(was.set, dicom.StudyDate)), corrected: filed.at,
 		Named: a.patient, Own: TraitsOf(a.patientSet), own: likenessOf(a.names, a.patientSet),
 		Patient: b.patient, Filed: TraitsOf(b.patientSet), filed: likenessOf(b.names, b.patientSet),

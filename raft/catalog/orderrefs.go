@@ -102,7 +102,8 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 	if err := firstError(err1, err2); err != nil {
 		return o, err
 	}
-	if textOf(was.set, dicom.AccessionNumber) != o.Own.Number {
+	sent := textOf(was.set, dicom.AccessionNumber)
+	if sent != o.Own.Number {
 		ruled, err1 := v.rulings().ruledSet(appendStudyTarget(nil, study.uid))
 		id, err2 := v.rulings().identity(study.uid, was.patient)
 		if err := firstError(err1, err2); err != nil {
@@ -123,7 +124,7 @@ func (v *view) orderRefs(study *studyRow) (OrderRefs, error) {
 			if series.study != study.uid || o.Former != "" {
 				return true
 			}
-			if n.Number != "" && n.Number != o.Own.Number {
+			if n.Number != "" && n.Number != o.Own.Number && n.Number != sent {
 				o.Others = withRef(o.Others, n)
 			}
 			if uid := textOf(item, dicom.StudyInstanceUID); uid != study.uid {

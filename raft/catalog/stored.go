@@ -9,7 +9,8 @@ import (
 )
 
 // StudyAsStored returns a study with the patient and the attributes that its instances have before
-// any correction. It also returns the study's last move in force, or nil. Errors are those of Study.
+// any correction. It also returns the study's last move in force, or nil. An automatic move
+// does not hide that of a person. Errors are those of Study.
 func (r *Reader) StudyAsStored(ctx context.Context, uid string) (study *Study, move *CorrectionRecord, err error) {
 	err = r.read(ctx, func(v *view) error {
 		row, err := v.studyRow(uid)
@@ -28,7 +29,7 @@ func (r *Reader) StudyAsStored(ctx context.Context, uid string) (study *Study, m
 		study.PatientKey, study.PatientAttributes, study.StudyAttributes = was.patient, was.patientSet, was.set
 		corrections, err := v.rulings().of(target)
 		for _, c := range corrections {
-			if c.Kind == MoveStudy {
+			if c.Kind == MoveStudy && (move == nil || move.IsAutomatic() || !c.IsAutomatic()) {
 				move = c
 			}
 		}
