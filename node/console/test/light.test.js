@@ -246,7 +246,7 @@ async function checkAll(t, page, place) {
 }
 
 async function openLink(t, ...flags) {
-  const [address, path] = JSON.parse(await ring.osteon(["share", "create", uid, ...flags, "--json"])).url.split("/#");
+  const [address, path] = JSON.parse(await ring.osteon(["share", "create", uid, "--content", "all", ...flags, "--json"])).url.split("/#");
   return openConsole(t, address, { path, viewport: { width: 390, height: 664 }, isMobile: true });
 }
 

@@ -65,7 +65,7 @@ export default function patient({ query, signal }) {
     const leaving = sound.length > 0 && !cut && row(patientButtons({
       studies: sound.map((s) => s.study),
       patients: Object.fromEntries(sound.map((s) => [s.study, { patient_id: s.patient_id, issuer: s.issuer }])),
-    }), sound.length < all.length && note(`These leave out ${count(all.length - sound.length, "study")} in question.`));
+    }), compareLink(sound[0], sound), sound.length < all.length && note(`These leave out ${count(all.length - sound.length, "study")} in question.`));
     const unlinked = (/** @type {Study[]} */ found) => found.filter((s) => !identities.some((i) => isOf(s, i)));
     return [
       pageHeader(certain.length > 0 ? patientName(head) : `Patient ${id}`, { back, lead: identity(head), actions }),
@@ -199,17 +199,16 @@ function timeline(studies, head) {
   const yearOf = (/** @type {Study} */ study) => study.date.slice(0, "2024".length) || "No date";
   return h("div", { class: "timeline" }, distinct(studies.map(yearOf)).map((year) => [
     h("h3", null, year),
-    h("ol", null, studies.filter((study) => yearOf(study) === year).map((study) => entry(study, head, studies))),
+    h("ol", null, studies.filter((study) => yearOf(study) === year).map((study) => entry(study, head))),
   ]));
 }
 
 /**
  * @param {Study} study
  * @param {Study} latest the study whose name and date of birth head the page
- * @param {Study[]} all
  * @returns {HTMLElement}
  */
-function entry(study, latest, all) {
+function entry(study, latest) {
   const otherBirth = study.birth_date && study.birth_date !== latest.birth_date;
   const differs = otherBirth || patientName(study).toLowerCase() !== patientName(latest).toLowerCase();
   const details = [
@@ -223,7 +222,6 @@ function entry(study, latest, all) {
     h("div", { class: "timeline-study" },
       row(studyLink(study), modalityBadges(study), cautionBadges(study)),
       note(details.filter(Boolean).join(" · ")),
-      study === all[0] && row(compareLink(study, all, "small")),
       differs && note(`Recorded as ${patientName(study)}${otherBirth ? `, born ${dicomDate(study.birth_date)}` : ""}`)),
     viewLink(study));
 }

@@ -95,10 +95,9 @@ export function viewLink(study) {
  * or have a placeholder as its Patient ID.
  * @param {Study | undefined} study
  * @param {Study[]} all the studies of its patient
- * @param {string} [kind]
  * @returns {HTMLElement | false} a link that opens both side by side in OHIF
  */
-export function compareLink(study, all, kind) {
+export function compareLink(study, all) {
   const imaged = (/** @type {Study} */ s) => modalities(s).filter((code) => !documents.includes(code));
   const isSound = (/** @type {Study} */ s) => !s.doubted && !s.mixed && !s.placeholder && s.date !== "" && imaged(s).length > 0;
   if (!study || !isSound(study) || !access.ohif || !may("retrieve")) return false;
@@ -106,5 +105,5 @@ export function compareLink(study, all, kind) {
   const earlier = all.filter((s) => isSound(s) && time(s) < time(study)).sort((a, b) => time(b).localeCompare(time(a)));
   const prior = earlier.find((s) => imaged(s).some((code) => imaged(study).includes(code))) ?? earlier.at(0);
   return prior !== undefined && linkButton(`Compare with ${imaged(prior)[0]} of ${dicomDate(prior.date)}`,
-    compareURL(study.study, prior.study), { kind, icon: "external", newTab: true });
+    compareURL(study.study, prior.study), { icon: "external", newTab: true });
 }
