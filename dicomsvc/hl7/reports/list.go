@@ -65,6 +65,8 @@ type Version struct {
 	subject       subject
 	// filedIn is the digest of the study from which its series were moved here, or empty.
 	filedIn string
+	// further is the digest of its accession number, if that is a further order of the study.
+	further string
 	// copies are further texts. They meet when studies that each got the report are joined.
 	copies []Object
 }

@@ -229,6 +229,17 @@ func (s *Service) numbersOf(ctx context.Context, study string) ([]catalog.OrderN
 	return numbers, err
 }
 
+// furtherOrder returns the digest of a report's accession number, if the study has that number
+// besides its own. The reports of two orders do not replace each other, whatever their procedures.
+func (s *Service) furtherOrder(ctx context.Context, a address, study string) (string, error) {
+	numbers, err := s.numbersOf(ctx, study)
+	i := slices.IndexFunc(numbers, func(n catalog.OrderNumber) bool { return slices.Contains(a.Accessions, n.Number) })
+	if i <= 0 {
+		return "", err
+	}
+	return digestOf(numbers[i].Number), err
+}
+
 // isUnplaced reports whether another hospital than a report's may have numbered a study. That is so if the
 // study was moved in from another issuer, or came under another ID and names no issuer at all.
 func isUnplaced(a address, e exam, study *dicom.Dataset) bool {

@@ -44,6 +44,7 @@ func (r *report) objects(e exam, others []Version) ([]*dicom.Dataset, error) {
 		return nil, err
 	}
 	this := Version{Status: r.Status, Procedure: r.Procedure, Issued: r.Issued, document: r.Document, request: r.Request, message: r.Message, move: e.move}
+	this.further = e.further
 	earlier := slices.DeleteFunc(slices.Clone(others), func(v Version) bool { return !v.Received.Before(r.Received) })
 	number, predecessor := firstSeriesNumber+2*len(earlier), predecessorOf(this, earlier)
 	this.filedIn, this.subject = digestOf(study.StudyInstanceUID), r.subject
@@ -121,6 +122,7 @@ func (v *Version) origin() map[string]*string {
 		"DOCUMENT": &v.document.Number, "REPLACES": &v.document.Replaces, "ADDS-TO": &v.document.AddsTo,
 		"SUBJECT": &v.subject.basis, "SUBJECT-ID": &v.subject.id, "SUBJECT-NAME": &v.subject.name,
 		"SUBJECT-GIVEN": &v.subject.given, "SUBJECT-BORN": &v.subject.born, "SUBJECT-SALT": &v.subject.salt,
+		"FURTHER": &v.further,
 	}
 }
 

@@ -82,6 +82,8 @@ type exam struct {
 	// given is the person to whom that correction gave it.
 	given catalog.Traits
 	rule  catalog.Rule
+	// further is what furtherOrder says of the report that is being filed.
+	further string
 }
 
 func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {

@@ -264,3 +264,15 @@ func TestCDAOfAnotherPersonIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAReportReplacesOnlyOneOfItsOwnOrder(t *testing.T) {
+	list := []Version{
+		{ID: "first", message: "1", Procedure: "CT", Status: Final},
+		{ID: "second", message: "2", Procedure: "CT", Status: Final, further: "G2"},
+		{ID: "correction", message: "3", Procedure: "CT", Status: Corrected, further: "G2"},
+	}
+	markSuperseded(list)
+	if list[0].Superseded || !list[1].Superseded || list[2].Superseded || list[2].Report != "second" {
+		t.Errorf("the correction must replace the second report alone: %+v", list)
+	}
+}

@@ -231,6 +231,9 @@ func (s *Service) file(ctx context.Context, by catalog.Principal, r *report, stu
 				return false, err
 			}
 		}
+		if e.further, err = s.furtherOrder(ctx, r.address, uid); err != nil {
+			return false, err
+		}
 		objects, err := version.objects(e, others)
 		if err != nil {
 			return false, err

@@ -67,7 +67,7 @@ func newNamer(list []Version) namer {
 
 // of returns the name of a version's report, given the current version of each earlier report.
 func (n namer) of(v Version, current map[string]*Version) string {
-	name := "procedure " + v.Procedure + `\` + v.filedIn
+	name := "procedure " + v.Procedure + `\` + v.filedIn + `\` + v.further
 	if n.byOrder[v.Procedure] {
 		name += `\` + v.request.Order
 	}
@@ -93,6 +93,9 @@ func revises(v, earlier Version) bool {
 	}
 	if earlier.filedIn != v.filedIn && v.Procedure == earlier.Procedure && (v.Status == Corrected || v.Status == Cancelled) {
 		return true // a report that moved with its images gets the order number of its new study
+	}
+	if v.further != earlier.further {
+		return false
 	}
 	sameCode := v.request.Code != "" && v.request.Code == earlier.request.Code
 	return (v.Status == Corrected || v.Status == Cancelled || v.Status == Final && earlier.Status == Preliminary) &&
