@@ -68,17 +68,53 @@ func (o Orders) of(ctx context.Context, r *catalog.Reader, study string, refs ca
 		entries, failed := o.Numbered(ctx, number.Number)
 		add(slices.DeleteFunc(entries, func(entry *dicom.Dataset) bool {
 			day, _ := time.Parse("20060102", startOf(entry))
-			claim, failed := r.Claim(ctx, study)
+			isMeant, failed := o.isNumberOf(ctx, r, study, number, entry)
 			err = cmp.Or(err, failed)
-			patients := []catalog.PatientKey{claim.Named}
-			// A merge into another hospital's ID does not make the number one of that hospital.
-			if entry.String(dicom.PatientID) == claim.Patient.ID {
-				patients = append(patients, claim.Patient)
-			}
-			return !isRecent(day) || !o.sharesIssuer(entry, number, patients...)
+			return !isRecent(day) || !isMeant
 		}), failed)
 	}
 	return byUID, named, unlessNotFound(err)
+}
+
+// isNumberOf reports whether a study's accession number is that of an entry, and not an equal
+// number of another hospital.
+func (o Orders) isNumberOf(ctx context.Context, r *catalog.Reader, study string, number catalog.OrderNumber, entry *dicom.Dataset) (bool, error) {
+	claim, err := r.Claim(ctx, study)
+	if err != nil {
+		return false, err
+	}
+	patients := []catalog.PatientKey{claim.Named}
+	// A merge into another hospital's ID does not make the number one of that hospital.
+	isSameID := entry.String(dicom.PatientID) == claim.Patient.ID
+	if isSameID {
+		patients = append(patients, claim.Patient)
+	}
+	if claim.Moved() { // nor does a move from one hospital to another
+		stored, _, err := r.StudyAsStored(ctx, study)
+		if err != nil {
+			return false, err
+		} else if o.hospitals()[stored.PatientKey.Issuer] {
+			patients = []catalog.PatientKey{stored.PatientKey}
+		}
+	}
+	// Without an issuer, any of several hospitals may have given the number. The patient must fit.
+	if patients[0].Issuer == "" && number.Issuer == "" && len(o.hospitals()) > 1 &&
+		(!isSameID || catalog.RuleOf(o.Service.cfg.Catalog).Conflict(catalog.TraitsIn(entry), claim.Own)) {
+		return false, nil
+	}
+	return o.sharesIssuer(entry, number, patients...), nil
+}
+
+// hospitals returns the issuers of the registered AEs.
+func (o Orders) hospitals() map[string]bool {
+	issuers := map[string]bool{}
+	if all := o.Service.cfg.Guard.Directory().All; all != nil {
+		for _, ae := range all() {
+			issuers[ae.Issuer] = true
+		}
+	}
+	delete(issuers, "")
+	return issuers
 }
 
 func withUID(ctx context.Context, r *catalog.Reader, uid string) (entries []*dicom.Dataset, _ error) {

@@ -350,7 +350,11 @@ func (w *world) merge() *study {
 }
 
 func (w *world) reject() *study {
-	s := one(w, w.stored(func(s *study) bool { return s.typed.person == s.person && local(s) && !s.split && !s.person.erased }))
+	s := one(w, w.stored(func(s *study) bool {
+		// The model has not kept the ID that the portable scanner sent. After a move, another ID raises a question.
+		isIDLost := len(s.moves) > 0 && len(s.items) > 0 && s.items[0].sent == nil
+		return s.typed.person == s.person && local(s) && !s.split && !s.person.erased && !isIDLost
+	}))
 	it := w.newItem(s)
 	w.tell("A blurred image, %s, is added to %s and rejected.", it.token, s)
 	w.store(it, s.said, s.typed)
