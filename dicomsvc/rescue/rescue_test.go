@@ -381,7 +381,7 @@ func TestKeyTableIsReadWholeOrNotAtAll(t *testing.T) {
 	b.gone[[32]byte{9}] = place.PackID{10}
 	b.amended = []catalog.Amended{
 		{StudyInstanceUID: "1.2", SeriesInstanceUID: "1.2.1", ShownIn: "1.3", Change: &catalog.Amendment{
-			NewPatient: true, NewStudy: true, IsSamePerson: true, PatientKey: catalog.PatientKey{ID: "P", Issuer: "I"}, PatientAttributes: []byte("patient"), StudyAttributes: []byte("study"), SeriesAttributes: []byte{},
+			NewPatient: true, NewStudy: true, PatientKey: catalog.PatientKey{ID: "P", Issuer: "I"}, PatientAttributes: []byte("patient"), StudyAttributes: []byte("study"), SeriesAttributes: []byte{},
 			At: time.Unix(0, 5).UTC(),
 		}},
 		{Version: catalog.VersionID{4}, ServedAs: "1.2.9", At: time.Unix(0, 6).UTC()},
@@ -768,5 +768,21 @@ func TestRescueOfCorrectedInstances(t *testing.T) {
 	}
 	if got := written(t, b.fs, "original")["1.2/1.2.1/1.2.1.1.dcm"]; got != string(one.part10()) {
 		t.Errorf("with Original: got %d bytes, want what was received", len(got))
+	}
+}
+
+func TestKeyTableKeepsThatACorrectionIsOfTheSamePerson(t *testing.T) {
+	t.Parallel()
+	for _, want := range []bool{false, true} {
+		in := catalog.Amended{StudyInstanceUID: "1.2", SeriesInstanceUID: "1.2.1", Change: &catalog.Amendment{NewPatient: true, IsSamePerson: want}}
+		b := newBones(t)
+		b.amended = []catalog.Amended{in}
+		table, err := OpenTable(bytes.NewReader(b.table()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := table.amended.series[[2]string{"1.2", "1.2.1"}].Change; got == nil || got.IsSamePerson != want {
+			t.Errorf("got %+v, want IsSamePerson %v", got, want)
+		}
 	}
 }
