@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
@@ -183,6 +184,28 @@ func TestALaggingNodeIsNoIsland(t *testing.T) {
 		_, err := dispatch.New(cfg).Add(w.Context(), officer, dispatch.Item{Study: "2.25.1", To: "PACS"})
 		if !errors.Is(err, context.DeadlineExceeded) {
 			w.Errorf("got %v, want a refusal", err)
+		}
+	})
+}
+
+// A node has a quorum before its catalog has all that the node acknowledged on an island.
+func TestAStudyThatWaitsForTheCatalogIsNotCalledUnknown(t *testing.T) {
+	const study = "2.25.1001"
+	inWorld(t, 1, func(w *world) {
+		w.ring.Join("b1", "b")
+		late := w.ring.Join("c1", "c")
+		w.ring.Join("c2", "c")
+		w.ring.AwaitReady()
+		w.register("PACS")
+		time.Sleep(2 * time.Second)
+		w.ring.Net.Isolate("c")
+		time.Sleep(20 * time.Second)
+		w.putAt(late, study)
+		cfg := w.config()
+		cfg.Backlog = late.Node().Archive().Backlog()
+		_, err := dispatch.New(cfg).Add(w.Context(), officer, dispatch.Item{Study: study, To: "PACS"})
+		if !errors.Is(err, status.ErrUnavailable) {
+			w.Errorf("got %v, want a request to try again", err)
 		}
 	})
 }

@@ -274,11 +274,15 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 	if item.Study == "" || len(item.Study) > uidBytesMax {
 		return study, invalid{fmt.Errorf("a Study Instance UID has from 1 to %d characters", uidBytesMax)}
 	}
+	isLate := false
 	if item.Route == "" {
 		if err := q.Check(ctx, item); err != nil {
 			return study, err
 		}
 		q.cfg.Ring.GatherWhole(ctx, p, item.Study)
+		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
+		defer cancel()
+		isLate = !q.seesBacklog && q.cfg.awaitOwn(soon, item.Study) != nil
 	}
 	for _, action := range []access.Action{access.Send, access.Retrieve} {
 		if covered, err := q.cfg.Queries.Reach(p, action).Covers(ctx, item.Study); err != nil {
@@ -288,7 +292,9 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 		}
 	}
 	study, err = q.study(ctx, item.Study)
-	if study.Instances == 0 && err == nil {
+	if study.Instances == 0 && err == nil && isLate {
+		err = fmt.Errorf("%w: the ring has not recorded study %q yet; send it again in a minute", status.ErrUnavailable, item.Study)
+	} else if study.Instances == 0 && err == nil {
 		err = fmt.Errorf("%w: the archive shows no study %q; osteon study list finds its UID", status.ErrNotFound, item.Study)
 	}
 	if item.Series != "" && err == nil {
