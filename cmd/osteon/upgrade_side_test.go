@@ -150,7 +150,9 @@ func (s *upgradeSide) storeImage(study int, pairs ...any) instance {
 	s.t.Helper()
 	in := s.image(study, pairs...)
 	s.ring.mustStore(s.at, in)
-	s.ring.awaitStudy(s.at, in.study)
+	s.ring.eventually("the catalog has study "+in.study, func() bool {
+		return s.ring.awaitStudy(s.at, in.study).State != "spooled"
+	})
 	return in
 }
 
