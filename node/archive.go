@@ -27,7 +27,7 @@ import (
 )
 
 func (n *Node) openArchive(destroyed uint32) (err error) {
-	env, watch := n.env, copysetting.NewWatch(n.member, n.cfg.Copy.To)
+	env, watch := n.env, copysetting.NewWatch(n.env.FS, n.member, n.cfg.Copy.To)
 	env.FS = watch
 	configured, err := openCopy(&n.cfg.Copy, env)
 	if err != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
@@ -241,5 +243,49 @@ func TestHidingTheMarkerDoesNotLetAnAdminEndTheCopy(t *testing.T) {
 	}
 	if code, text := askWith(t, n, token, "PUT", "/api/v1/copy/location", directory("")); !strings.Contains(text, "still works") {
 		t.Errorf("got %d %s, want a refusal", code, text)
+	}
+}
+
+// machineFiles replaces some files of the machine.
+type machineFiles struct {
+	vfs.FS
+	instead map[string]string
+}
+
+func (m machineFiles) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	return m.FS.Open(cmp.Or(m.instead[name], name), opts...)
+}
+
+func TestAConfiguredCopyDoesNotBeginOnAnUnmountedShare(t *testing.T) {
+	t.Parallel()
+	n, _ := registryNode(t, func(*config.Config) {})
+	for name, c := range map[string]struct {
+		fstab, mounted string
+		isRefused      bool
+	}{
+		"unmounted":        {"nas:/copy TO nfs nofail 0 0\n", "", true},
+		"mounted above":    {"nas:/copy\tPARENT/ nfs nofail 0 0\r\n", "", true},
+		"a bind mount":     {"/srv/copy TO none bind 0 0\n", "9 1 8:1 /srv/copy TO rw - ext4 /dev/sda1 rw\n", false},
+		"a comment":        {"#nas:/copy TO nfs nofail 0 0\n", "", false},
+		"a longer name":    {"nas:/copy TO2 nfs nofail 0 0\n", "", false},
+		"a plain location": {"/dev/sda1 / ext4 defaults 0 1\n/swap none swap sw 0 0\n", "", false},
+	} {
+		parent := t.TempDir()
+		to, fs := filepath.Join(parent, "the copy"), machineFiles{vfs.Default, map[string]string{}}
+		fill := strings.NewReplacer("TO", parent+`/the\040copy`, "PARENT", parent)
+		made := os.Mkdir(to, 0o700)
+		for path, text := range map[string]string{"/etc/fstab": c.fstab, "/proc/self/mountinfo": "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n" + c.mounted} {
+			fs.instead[path] = filepath.Join(parent, filepath.Base(path))
+			made = errors.Join(made, os.WriteFile(fs.instead[path], []byte(fill.Replace(text)), 0o600))
+		}
+		b, err := openCopy(&config.CopyConfig{To: to}, config.Env{FS: copysetting.NewWatch(fs, n.member, to)})
+		if err = errors.Join(made, err); err != nil {
+			t.Fatalf("%s: the node does not start: %v", name, err)
+		}
+		err = b.Put(t.Context(), "ring", 1, strings.NewReader("x"), time.Time{})
+		left, _ := os.ReadDir(to)
+		if strings.Contains(fmt.Sprint(err), "/etc/fstab") != c.isRefused || (len(left) == 0) != c.isRefused {
+			t.Errorf("%s: got %v and the files %v, want a refusal: %t", name, err, left, c.isRefused)
+		}
 	}
 }
