@@ -26,7 +26,7 @@ type rescueCmd struct {
 	Keys   string   `help:"File from osteon backup. Default with --identity: the newest automatic backup in the directories." type:"path" placeholder:"FILE"`
 	Out    string   `help:"Directory for the DICOM files and the report. Files from an earlier rescue are kept." required:"" type:"path" placeholder:"DIR"`
 
-	Store    string `help:"Send the instances to this AE instead of writing files; --out gets the report, and the rejected images unless the AE is a restored ring. Add --original to refill a ring made by osteon restore." placeholder:"AET@HOST:PORT"`
+	Store    string `help:"Send the instances to this AE instead of writing files; --out gets the report, and the images that the AE must not get. Add --original to refill a ring made by osteon restore." placeholder:"AET@HOST:PORT"`
 	Original bool   `help:"Rescue the instances as they were received, without corrections. A ring made by osteon restore applies the corrections again."`
 
 	WithIssuer bool `help:"Write the patient's Issuer of Patient ID into the files that lack it, so that another archive can tell equal IDs apart."`
@@ -125,6 +125,9 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 		cfg.Store, to = at.store, c.Store
 	}
 	r, err := rescue.Run(ctx, cfg)
+	if errors.Is(err, rescue.ErrSharedIDs) {
+		return fmt.Errorf("%w: nothing was sent to %s: %w; repeat the command with --with-issuer and without --original", term.ErrUsage, c.Store, rescue.ErrSharedIDs)
+	}
 	if err != nil {
 		// The audit log needs no shards. The backup was not read as far as its part of the log.
 		if n, _, err := c.rescueAudit(ctx, strings.NewReader(""), nodes, dirs, copies, log); n > 0 && err == nil {

@@ -233,7 +233,13 @@ func TestRefillKeepsArrivals(t *testing.T) {
 	}
 
 	next = startLoneRing(t, dir, "n3", "a", "init")
-	if report := refill(next, newer); report.WithoutArrival != len(want) || next.shown("2.25.5.1").Instance.CallingAE != rescueAET {
+	var report rescue.Report
+	other := []string{"rescue", "--shards", old.at.Dir, "--keys", newer, "--identity", key, "--store", "OSTEON@" + next.at.DIMSE, "--out", t.TempDir()}
+	got := osteon(t, append(other, "--with-issuer", "--json")...)
+	if old.check(json.Unmarshal([]byte(got.out), &report)); got.code != exitPartly || report.Withheld["2.25.3"] != 1 {
+		t.Errorf("the ID 1001 is shared, and study 2.25.3 has no issuer: got %+v", got)
+	}
+	if report.WithoutArrival != len(want)-1 || next.shown("2.25.5.1").Instance.CallingAE != rescueAET {
 		t.Errorf("into another ring: got %+v, and %s", report, next.facts("2.25.5.1"))
 	}
 }

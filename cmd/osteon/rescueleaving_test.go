@@ -102,6 +102,12 @@ func TestARescueForAnotherArchive(t *testing.T) {
 	wantStudies(refilled, whole)
 
 	other, out := startLoneRing(t, dir, "other", "a", "init"), t.TempDir()
+	for _, flags := range [][]string{nil, {"--original"}} {
+		got := osteon(t, slices.Concat(command, []string{"--out", out, "--store", "OSTEON@" + other.at.DIMSE}, flags)...)
+		if _, err := other.Catalog().Study(t.Context(), "2.25.1"); err == nil || got.code != exitUsage || !strings.Contains(got.err, "--with-issuer") {
+			t.Fatalf("another archive with %q: got %+v, %v; want a refusal before the first image", flags, got, err)
+		}
+	}
 	if _, r = run(exitOK, out, "--with-issuer", "--store", "OSTEON@"+other.at.DIMSE); r.Rejected != 1 || r.RejectedSent != 0 {
 		t.Errorf("another archive: got %+v", r)
 	}
@@ -109,11 +115,15 @@ func TestARescueForAnotherArchive(t *testing.T) {
 	wantFiles(out, "*/*/*.dcm", 0)
 }
 
-// putNote stores a note of patient 7 that rejects an image for patient safety.
-func (r *loneRing) putNote(study, uid, rejected string) {
+// putNote stores a note of patient 7 that rejects images for patient safety.
+func (r *loneRing) putNote(study, uid string, rejected ...string) {
 	r.t.Helper()
 	series, evidence := new(dicom.Dataset), dicom.ItemWith(dicom.StudyInstanceUID, study)
-	dicom.SetItems(series, dicom.ReferencedSOPSequence, dicom.ItemWith(dicom.ReferencedSOPInstanceUID, rejected))
+	var images []*dicom.Dataset
+	for _, image := range rejected {
+		images = append(images, dicom.ItemWith(dicom.ReferencedSOPInstanceUID, image))
+	}
+	dicom.SetItems(series, dicom.ReferencedSOPSequence, images...)
 	dicom.SetItems(evidence, dicom.ReferencedSeriesSequence, series)
 	d := dicom.ItemWith(dicom.SOPClassUID, backlog.KeyObjectSelection, dicom.SOPInstanceUID, uid, dicom.Modality, "KO",
 		dicom.PatientID, "7", dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, uid+".0")
@@ -125,7 +135,7 @@ func (r *loneRing) putNote(study, uid, rejected string) {
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data),
 	})
 	r.check(err1, err2)
-	r.awaitHidden(rejected)
+	r.awaitHidden(rejected[0])
 }
 
 func (r *loneRing) awaitHidden(uid string) {
@@ -136,17 +146,21 @@ func (r *loneRing) awaitHidden(uid string) {
 	})
 }
 
-// A key file records neither an overruled note nor the images of an expired study.
-func TestARescueNamesTheRejectionsThatAKeyFileLacks(t *testing.T) {
+// A backup's decisions have neither an overruled note nor the images of an expired study. The note
+// 2.25.1.9 is overruled for one of its two images, and the note 2.25.3.9 still counts.
+func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	key, backup, earlier := filepath.Join(dir, "key"), filepath.Join(dir, "backup"), filepath.Join(dir, "earlier")
 	old := startLoneRing(t, dir, "old", "a", "init", "--save-recovery-key", key)
 	old.put("2.25.1.1", "CT", "", "7", "Doe^Jane")
 	old.put("2.25.2.1", "CT", "", "8", "Roe^Mary")
-	old.putNote("2.25.1", "2.25.1.9", "2.25.1.1")
-	old.seal(1, 2)
-	old.run("study", "restore", "2.25.1")
+	old.put("2.25.1.2", "CT", "", "7", "Doe^Jane")
+	old.put("2.25.3.1", "CT", "", "7", "Doe^Jane")
+	old.putNote("2.25.1", "2.25.1.9", "2.25.1.1", "2.25.1.2")
+	old.putNote("2.25.3", "2.25.3.9", "2.25.3.1")
+	old.seal(1, 2, 3)
+	old.run("study", "restore", "2.25.1", "--instance", "2.25.1.1")
 	old.run("study", "reject", "2.25.2", "--for", "expired")
 	old.stop()
 	old.check(os.CopyFS(earlier, os.DirFS(old.at.Dir)))
@@ -159,28 +173,53 @@ func TestARescueNamesTheRejectionsThatAKeyFileLacks(t *testing.T) {
 	old.run("backup", backup, "--to", recipient)
 	old.stop()
 
-	const restored = "2.25.1/2.25.1.0/2.25.1.1.dcm"
-	run := func(what string, code int, file string, says []string, flags ...string) {
+	const (
+		restored = "2.25.1/2.25.1.0/2.25.1.1.dcm"
+		expired  = "rejected/expired/2.25.2/2.25.2.0/2.25.2.1.dcm"
+	)
+	run := func(what string, files, says []string, flags ...string) {
 		t.Helper()
 		out := t.TempDir()
 		got := osteon(t, append([]string{"rescue", "--out", out}, flags...)...)
 		report, _ := os.ReadFile(filepath.Join(out, "report.json"))
 		said := got.out + got.err + strings.Join(strings.Fields(string(report)), "")
-		_, err := os.Stat(filepath.Join(out, file))
-		if got.code != code || err != nil || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(said, s) }) {
-			t.Errorf("%s: got exit code %d, %v, and %s; want %d and %q", what, got.code, err, said, code, says)
+		if got.code != exitOK || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(said, s) }) {
+			t.Errorf("%s: got exit code %d and %s; want %q", what, got.code, said, says)
+		}
+		for _, file := range files {
+			if _, err := os.Stat(filepath.Join(out, file)); err != nil {
+				t.Errorf("%s: %v", what, err)
+			}
 		}
 	}
-	keyFile := []string{"--keys", backup, "--identity", key}
-	run("a catalog that is older than the keys", exitOK, restored, nil, append(keyFile, "--shards", earlier)...)
-	run("a key file alone", exitOK, "rejected/safety/"+restored, []string{"a curator has restored", `"expired":["2.25.2"]`},
-		append(keyFile, "--shards", filepath.Join(old.at.Dir, "shards"))...)
+	keyFile := []string{"--keys", backup, "--identity", key, "--shards", filepath.Join(old.at.Dir, "shards")}
+	run("a catalog that is older than the keys", []string{restored, expired}, nil, "--keys", backup, "--identity", key, "--shards", earlier)
+	run("a key file alone", []string{"rejected/safety/" + restored, expired}, []string{"a curator has restored", `"expired":["2.25.2"]`}, keyFile...)
 
-	refilled := startLoneRing(t, dir, "refilled", "a", "restore", backup, "--identity", key)
-	run("a refill", exitPartly, "report.json", []string{"osteon study restore", "under expired", `"overruled":{"2.25.1":["2.25.1.1"]}`},
-		"--shards", old.at.Dir, "--original", "--store", "OSTEON@"+refilled.at.DIMSE)
-	refilled.shown("2.25.2.1")
-	refilled.awaitHidden("2.25.1.1")
-	refilled.run("study", "restore", "2.25.1", "--instance", "2.25.1.1")
-	refilled.shown("2.25.1.1")
+	refill := func(name string, files, says []string, want string, flags ...string) {
+		t.Helper()
+		r := startLoneRing(t, dir, name, "a", "restore", backup, "--identity", key)
+		flags = append(flags, "--original", "--store", "OSTEON@"+r.at.DIMSE)
+		run(name, files, says, flags...)
+		r.awaitHidden("2.25.3.1") // which is sent last
+		run(name+", repeated", files, nil, flags...)
+		var got []string
+		for _, uid := range []string{"2.25.1.1", "2.25.1.2", "2.25.1.9", "2.25.2.1"} {
+			if found, err := r.Catalog().Locate(t.Context(), uid); err != nil || len(found) == 0 {
+				got = append(got, "absent")
+			} else if found[0].Rejected != 0 {
+				got = append(got, "hidden")
+			} else {
+				got = append(got, "shown")
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %s, want %s", name, got, want)
+		}
+	}
+	refill("by-catalog", []string{expired, "rejected/safety/2.25.1/2.25.1.0/2.25.1.2.dcm", "rejected/safety/2.25.1/2.25.1.9.0/2.25.1.9.dcm"},
+		[]string{`"overruled":{"2.25.1":["2.25.1.1"]}`, `"withheld":{"2.25.1":2,"2.25.2":1}`, "under withheld"},
+		"shown absent absent absent", "--shards", old.at.Dir)
+	refill("by-key-file", []string{expired}, []string{"a curator has restored", `"withheld":{"2.25.2":1}`},
+		"hidden hidden hidden absent", keyFile...)
 }

@@ -25,9 +25,7 @@ func rescueOutcome(r *rescue.Report) error {
 	case len(r.PatientConflicts) > 0:
 		return fmt.Errorf("%w: %d rescued studies may name the wrong patient; check the studies under patient_conflicts in report.json", term.ErrPartly, len(r.PatientConflicts))
 	case len(r.SharedIDs) > 0:
-		return fmt.Errorf("%w: %d rescued studies have the Patient ID of another patient, and lack the issuer that tells them apart; report.json lists them under shared_ids; before you import them, run the same command with --with-issuer, and correct by hand those that stay listed", term.ErrPartly, len(r.SharedIDs))
-	case len(r.Overruled) > 0 && r.RejectedSent > 0:
-		return fmt.Errorf("%w: the new ring hides images of %d studies that the old ring showed; report.json lists them under overruled; run osteon study restore STUDY --instance UID there for each", term.ErrPartly, len(r.Overruled))
+		return fmt.Errorf("%w: %d studies in --out have the Patient ID of another patient, and no issuer that tells them apart; report.json lists them under shared_ids; before you import them, rescue with --with-issuer, and correct by hand those that stay listed", term.ErrPartly, len(r.SharedIDs))
 	}
 	return nil
 }
@@ -66,10 +64,11 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{len(r.PatientConflicts), "of these seem to hold another person's images, or have an unconfirmed move; see patient_conflicts"},
 		{r.Rejected - r.RejectedSent, "rejected images and rejection notes are set apart in the folder " + rescue.RejectedDir + "; do not import it into another archive; report.json gives the reasons under rejected_studies"},
 		{r.RejectedSent, "rejected images and rejection notes were sent; check that the receiver hides those under rejected_studies in report.json"},
-		{len(r.Overruled), "studies have images that were restored after a rejection note; an archive that gets the note hides them again; report.json lists them under overruled"},
-		{len(r.Expired), "studies were hidden as expired; a restored ring shows them again, and a key file alone cannot set them apart; report.json lists them under expired"},
+		{len(r.Overruled), "studies have images that were restored after a rejection note; the note is set apart, because it would hide them again; report.json lists them under overruled"},
+		{len(r.Expired), "studies were hidden as expired; report.json lists them under expired"},
+		{len(r.Withheld), "studies have instances that went to --out and not to the receiver, because they were hidden or share a Patient ID; keep those files; report.json lists them under withheld"},
 		{r.WithoutIssuer, "instances lack the issuer of their Patient ID; --with-issuer adds it, except in the studies under check_patient"},
-		{len(r.SharedIDs), "studies among these have the Patient ID of another patient; report.json lists them under shared_ids"},
+		{len(r.SharedIDs), "studies have the Patient ID of another patient, and no issuer; report.json lists them under shared_ids"},
 		{r.IssuerUnrecorded, "instances name no issuer, and this backup of an earlier release records none; if the ring served several hospitals, check the patients who share an ID"},
 		{r.WithoutArrival, "instances were sent without the issuer, character set, site, sender and time of their arrival, because the receiver was not restored from this backup; it may join patients with equal IDs"},
 		{r.IssuerUnknown, "instances have no issuer in this backup of an earlier release; those that name none got the issuer that their sender has now"},
@@ -90,7 +89,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		fmt.Fprintf(w, "held        %d studies are on hold, so their files must be kept; report.json lists them\n", len(r.Held))
 	}
 	if r.KeysOnly && r.Rejected > 0 {
-		fmt.Fprintln(w, "keys only   images that a curator has restored after a rejection note count as rejected; to tell them apart, repeat with --identity and a directory that has the folder backup")
+		fmt.Fprintln(w, "keys only   images that a curator has restored after a rejection note, or that were sent again after their study expired, count as rejected; to tell them apart, repeat with --identity and a directory that has the folder backup")
 	}
 	if r.Untraced > 0 {
 		fmt.Fprintf(w, "%11d packs outside the backup have too few readable shards; they may be newer studies, reseals of lost packs, or no longer in use\n", r.Untraced)

@@ -170,8 +170,9 @@ type leaving struct {
 	digest             [32]byte
 	corrected          bool
 	patient            *catalog.PatientKey // set if a correction gives it another
-	identity           identity            // zero with Config.Original
+	identity           identity            // zero in a file of Config.Original
 	rejected           catalog.Reason
+	staysHidden        bool // a restored ring that gets it rejects it again
 	// bare is set if an issuer was added. It is the data set that a rescue writes without that.
 	bare *leaving
 	copy func(w io.Writer) error
@@ -182,17 +183,16 @@ type leaving struct {
 func (r *run) leaving(ctx context.Context, at origin, in *erasure.ManifestInstance, from erasure.Object) (out leaving, err error) {
 	out = leaving{
 		study: at.study, series: in.SeriesInstanceUID, uid: in.SOPInstanceUID, size: in.Size, digest: in.Digest,
-		rejected: r.rejection(ctx, at.study, in),
-		copy:     func(w io.Writer) error { return from.CopyRange(ctx, w, 0, in.Size) },
+		copy: func(w io.Writer) error { return from.CopyRange(ctx, w, 0, in.Size) },
 	}
-	if r.cfg.Original {
+	if out.rejected, out.staysHidden = r.rejection(ctx, at.study, in); r.cfg.Original && r.cfg.Store == nil {
 		return out, nil
 	}
-	if out.identity, err = r.identify(ctx, at, in, from); err != nil {
+	if out.identity, err = r.identify(ctx, at, in, from); err != nil || r.cfg.Original {
 		return out, err
 	}
 	shownIn, uid, change, amended := r.table.amended.of(at.study, in)
-	r.screen(ctx, at.study, shownIn, change, in, from)
+	r.screen(ctx, at.study, shownIn, change, in, out.identity.named)
 	source := &watched{Object: from}
 	if amended {
 		if err := out.amend(ctx, in, source, shownIn, uid, change); source.failed != nil {

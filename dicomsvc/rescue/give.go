@@ -14,8 +14,8 @@ import (
 // ErrRefused: whoever is given an instance does not take it, now or later.
 var ErrRefused = errors.New("refused by the receiver")
 
-// ErrWithheld is the answer of Config.Store to a rejected instance that it has not sent.
-var ErrWithheld = errors.New("the receiver would show a rejected instance")
+// ErrWithheld is the answer of Config.Store to an instance that it has not sent. See MustWithhold.
+var ErrWithheld = errors.New("the receiver would misfile or show the instance")
 
 // Given is an instance that a rescue gives to Config.Store.
 type Given struct {
@@ -28,6 +28,8 @@ type Given struct {
 	voucher *voucher.Voucher
 	vouched bool
 	comment string // of the peer
+
+	needsVoucher bool // without it, the peer may give the instance to another patient
 }
 
 // WriteTo writes the data set. It fails at its end when that is not what was received: whoever takes it must not keep it then.
@@ -54,11 +56,16 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 	arrival := r.vouch(ctx, at, in, out)
 	for try := 0; ; try++ {
 		g := &Given{SOPClassUID: in.SOPClassUID, SOPInstanceUID: out.uid, TransferSyntaxUID: in.TransferSyntaxUID, out: out, key: r.table.MACKey, voucher: arrival}
+		g.needsVoucher = r.needsIssuers || out.identity.lacksIssuer() && r.patients.shares(out.identity)
 		err := r.cfg.Store(ctx, g)
 		switch {
+		case errors.Is(err, ErrWithheld) && r.needsIssuers && !g.vouched:
+			return ErrSharedIDs
 		case err == nil:
 			r.countGiven(g)
 			return nil
+		case errors.Is(err, ErrRefused) && out.rejected != 0: // as by a ring that got it in an earlier run
+			return ErrWithheld
 		case errors.Is(err, ErrRefused), errors.Is(err, ErrWithheld):
 			return err
 		case g.bad != nil:

@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -88,5 +89,56 @@ func TestWithIssuerLeavesNoFileWithoutItBehind(t *testing.T) {
 	}
 	if images[2] != images[0] {
 		t.Errorf("got %q, want %q", images[2], images[0])
+	}
+}
+
+// An archive that is no restored ring gets the studies 1.4, 1.2 and 1.3, in this order.
+func TestNoImageOfASharedIDIsSentWithoutAnIssuer(t *testing.T) {
+	t.Parallel()
+	const all, refused = "1.4.1.1 1.2.1.1 1.2.1.2", ""
+	for name, c := range map[string]struct {
+		issuer                         string // in study 1.2; study 1.3 has SOUTH
+		isNamed, isDoubted, isRejected bool   // of study 1.2
+		withIssuer, original           bool
+		sent, files                    string
+	}{
+		"one patient":                 {issuer: "SOUTH", sent: all},
+		"two patients":                {issuer: "NORTH", sent: refused},
+		"originals":                   {issuer: "NORTH", original: true, sent: refused},
+		"only one names its issuer":   {issuer: "NORTH", isNamed: true, sent: refused},
+		"the other is rejected":       {issuer: "NORTH", isRejected: true, sent: "1.4.1.1 1.2.1.2", files: "safety/1"},
+		"both get their issuer":       {issuer: "NORTH", withIssuer: true, sent: all},
+		"an issuer cannot be written": {issuer: "NORTH", withIssuer: true, isDoubted: true, sent: "1.4.1.1 1.2.1.2", files: "1"},
+		"a patient who had no issuer": {withIssuer: true, sent: "1.4.1.1 1.2.1.2", files: "1"},
+	} {
+		b, header := newBones(t), dicom.ItemWith(dicom.PatientID, "7")
+		b.seal("1.4", newVersion("1.4.1.1", 9, 100))
+		south := inJournal(t, 2, header)
+		if c.isNamed {
+			header.SetStrings(dicom.IssuerOfPatientID, c.issuer)
+		}
+		first := inJournal(t, 1, header)
+		first.Provenance.Issuer, south.Provenance.Issuer, south.Study = c.issuer, "SOUTH", "1.3"
+		if c.isDoubted {
+			b.decisions = []catalog.Command{catalog.Doubt{Study: "1.2", Kind: catalog.QCMove}}
+		} else if c.isRejected {
+			b.decisions = []catalog.Command{catalog.Reject{Removal: catalog.Removal{Study: "1.2", Instances: []string{"1.2.1.1"}}, Reason: catalog.RejectedForSafety}}
+		}
+		var sent []string
+		cfg := b.withJournal(first, south)
+		cfg.WithIssuer, cfg.Original, cfg.Store = c.withIssuer, c.original, func(_ context.Context, in *Given) error {
+			if in.MustWithhold() {
+				return ErrWithheld
+			}
+			sent = append(sent, in.SOPInstanceUID)
+			return nil
+		}
+		r, err := Run(t.Context(), cfg)
+		if got := strings.Join(sent, " "); got != c.sent || b.images() != c.files || (err != nil) != (c.sent == refused) {
+			t.Errorf("%s: sent %q, wrote %q, %v; want %q and %q", name, got, b.images(), err, c.sent, c.files)
+		}
+		if isListed := strings.Join(r.SharedIDs, " ") == "1.2"; isListed != (c.files == "1") {
+			t.Errorf("%s: got %q under shared_ids", name, r.SharedIDs)
+		}
 	}
 }

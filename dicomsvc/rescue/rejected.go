@@ -49,10 +49,13 @@ type rejections struct {
 	read      map[[32]byte]bool     // the versions of key object selections that were read
 	counted   map[RejectedStudy]int // the keys have no count
 	overruled map[string][]string   // see Report.Overruled
+	// unsent holds the notes that would hide an instance which a person has restored.
+	unsent  map[instanceName]bool
+	expired map[string]bool // see Report.Expired
 }
 
 func newRejections() rejections {
-	return rejections{map[instanceName][]cause{}, map[[32]byte]bool{}, map[RejectedStudy]int{}, map[string][]string{}}
+	return rejections{map[instanceName][]cause{}, map[[32]byte]bool{}, map[RejectedStudy]int{}, map[string][]string{}, map[instanceName]bool{}, map[string]bool{}}
 }
 
 func (rs rejections) add(named catalog.Removal, c cause) {
@@ -127,7 +130,8 @@ func noteReason(header *dicom.Dataset) catalog.Reason {
 
 // rejection returns why an instance is rejected, or 0. The catalog overrides the causes that it
 // has applied, because a person may have ended them. It does not for a note that was revoked later.
-func (r *run) rejection(ctx context.Context, study string, in *erasure.ManifestInstance) (reason catalog.Reason) {
+// staysHidden says that the table, or a note that is sent, gives a restored ring the same reason.
+func (r *run) rejection(ctx context.Context, study string, in *erasure.ManifestInstance) (reason catalog.Reason, staysHidden bool) {
 	shownIn, uid, _, _ := r.table.amended.of(study, in)
 	isJudged := false
 	if r.cfg.Catalog != nil && uid == in.SOPInstanceUID { // Find ignores the UID that a decision gave
@@ -142,20 +146,30 @@ func (r *run) rejection(ctx context.Context, study string, in *erasure.ManifestI
 	if slices.ContainsFunc(causes, func(c cause) bool { return c.reason == reason && rs.isRejectedLater(c.note) }) {
 		reason, isJudged = 0, false
 	}
-	isOverruled := false
+	causes = slices.DeleteFunc(causes, func(c cause) bool { return c.note != name && rs.isRevoked(c.note) })
 	for _, c := range causes {
-		switch {
-		case c.note != name && rs.isRevoked(c.note):
-		case isJudged && c.isApplied:
-			isOverruled = isOverruled || c.note != instanceName{}
-		case reason == 0 || reason.Rule().QualityView: // the stricter reason counts
+		if !(isJudged && c.isApplied) && isStricter(c.reason, reason) {
 			reason = c.reason
 		}
 	}
-	if isOverruled && reason == 0 && !slices.Contains(rs.overruled[shownIn], uid) {
-		rs.overruled[shownIn] = append(rs.overruled[shownIn], uid)
+	if rs.expired[shownIn] && (r.cfg.Catalog == nil || r.tableNewer) && isStricter(catalog.RejectedAsExpired, reason) {
+		reason = catalog.RejectedAsExpired
 	}
-	return reason
+	for _, c := range causes {
+		if c.note == (instanceName{}) || !isStricter(c.reason, reason) {
+			continue
+		}
+		if rs.unsent[c.note] = true; reason == 0 && !slices.Contains(rs.overruled[shownIn], uid) {
+			rs.overruled[shownIn] = append(rs.overruled[shownIn], uid)
+		}
+	}
+	return reason, slices.ContainsFunc(causes, func(c cause) bool { return c.reason == reason }) &&
+		!slices.ContainsFunc(causes, func(c cause) bool { return rs.unsent[c.note] })
+}
+
+// isStricter reports whether the reason a hides an instance from more people than b, which may be 0.
+func isStricter(a, b catalog.Reason) bool {
+	return b == 0 || b.Rule().QualityView && !a.Rule().QualityView
 }
 
 // moveApart moves a rejected instance's file that an earlier rescue wrote among the ordinary ones.

@@ -59,21 +59,23 @@ type Report struct {
 	Rejected        int             `json:"rejected,omitempty"`
 	RejectedSent    int             `json:"rejected_sent,omitempty"`
 	RejectedStudies []RejectedStudy `json:"rejected_studies,omitempty"`
-	// Overruled holds, by study, the instances that the ring showed although a note rejects them. An
-	// archive that gets the note hides them again.
+	// Overruled holds, by study, the instances that the ring showed although a note rejects them. Such
+	// a note is withheld, together with the instances that it still rejects.
 	Overruled map[string][]string `json:"overruled,omitempty"`
 	// KeysOnly says that no catalog has confirmed Rejected and Expired. Then Overruled is unknown, and
 	// those instances count as rejected.
 	KeysOnly bool `json:"keys_only,omitempty"`
 	// Expired are the studies that the table marks as hidden for their age. Some may have been sent
-	// again since, so only a catalog rejects their instances. A restored ring shows them.
+	// again since. Unless a catalog tells which, all their instances count as rejected.
 	Expired []string `json:"expired,omitempty"`
+	// Withheld counts, by study, those of Instances that went to Config.Out and not to Config.Store.
+	Withheld map[string]int `json:"withheld,omitempty"`
 
 	// WithoutIssuer are those of Instances that lack the issuer which the ring had for their Patient ID.
 	// IssuerUnrecorded are those that name no issuer, and of which the backup does not record one.
 	WithoutIssuer    int `json:"without_issuer,omitempty"`
 	IssuerUnrecorded int `json:"issuer_unrecorded,omitempty"`
-	// SharedIDs are the studies that lack their issuer although another patient has their Patient ID.
+	// SharedIDs are the studies that lack an issuer although another patient has their Patient ID.
 	SharedIDs []string `json:"shared_ids,omitempty"`
 
 	// WithoutArrival are those of Instances that went to an AE which learned only their data sets.

@@ -103,14 +103,19 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 	packs, unread := r.readPacks()
 	r.patients.doubted = maps.Clone(r.suspects.check)
-	r.scoutFault = r.scout(ctx, packs, unread)
+	r.scoutFault = r.scout(ctx, packs, unread, r.noteOrigins)
+	if cfg.Store != nil { // what is sent cannot be taken back
+		r.report.Withheld = map[string]int{}
+		r.scoutFault = cmp.Or(r.scoutFault, r.scout(ctx, packs, unread, r.rehearse))
+		r.needsIssuers, r.patients.bare = !cfg.WithIssuer && len(r.patients.sharedStudies()) > 0, nil
+	}
 	if err := r.walk(ctx, packs, unread); err != nil || r.scoutFault != nil {
 		return r.report, cmp.Or(err, fmt.Errorf("look for rejection notes: %w", r.scoutFault))
 	}
 	r.reportLost(ctx)
 	r.suspects.report(r.report)
 	r.rejections.report(r.report)
-	r.patients.report(r.report)
+	r.report.SharedIDs = r.patients.sharedStudies()
 	r.report.KeysOnly = cfg.Catalog == nil && r.report.Rejected+len(r.report.Expired) > 0
 	r.report.UnknownShards = max(0, r.files-r.used)
 	text, err := json.MarshalIndent(r.report, "", "  ")
@@ -142,21 +147,26 @@ func (r *run) walk(ctx context.Context, packs []*listed, unread error) error {
 	)
 }
 
-// scout walks through the sources without giving anything back. It finds the rejection notes and
-// the first instance of each study, which may lie in a later source than the instances they affect.
-func (r *run) scout(ctx context.Context, packs []*listed, unread error) error {
+// A looker is shown an instance.
+type looker func(context.Context, origin, *erasure.ManifestInstance, erasure.Object) error
+
+// scout walks through the sources without giving anything back, and shows look each instance.
+func (r *run) scout(ctx context.Context, packs []*listed, unread error, look looker) error {
 	cfg := r.cfg
 	cfg.Store, cfg.Progress, cfg.Log = nil, nil, slog.New(slog.DiscardHandler) // the real walk meets the same faults
 	s := newRun(cfg)
 	s.table, s.tableNewer, s.places, s.given = r.table, r.tableNewer, r.places, maps.Clone(r.given)
-	s.listed, s.tombstones, s.report.Made = r.listed, r.tombstones, r.report.Made
-	s.look = func(at origin, in *erasure.ManifestInstance, from erasure.Object) error {
-		if err := r.readNote(ctx, at.study, in, from); err != nil || cfg.Original {
-			return err
-		}
-		return r.noteFounder(ctx, at, in, from)
-	}
+	s.listed, s.tombstones, s.report.Made, s.look = r.listed, r.tombstones, r.report.Made, look
 	return s.walk(ctx, packs, unread)
+}
+
+// noteOrigins finds the rejection notes and the first instance of each study, which may lie in a
+// later source than the instances they affect.
+func (r *run) noteOrigins(ctx context.Context, at origin, in *erasure.ManifestInstance, from erasure.Object) error {
+	if err := r.readNote(ctx, at.study, in, from); err != nil || r.cfg.Original && r.cfg.Store == nil {
+		return err
+	}
+	return r.noteFounder(ctx, at, in, from)
 }
 
 // decided notes which studies are held or expired, which images are moved or rejected, and which
@@ -184,7 +194,7 @@ func (r *run) decided(entry []byte) error {
 			r.rejections.add(c.Removal, cause{reason: c.Reason, isApplied: !r.tableNewer})
 		case catalog.PutSetting:
 			if study, ok := strings.CutPrefix(c.Key, setting.Hidden.Prefix()); ok && len(c.Value) > 0 {
-				r.report.Expired = append(r.report.Expired, study)
+				r.report.Expired, r.rejections.expired[study] = append(r.report.Expired, study), true
 			}
 		case catalog.Tombstone:
 			if r.cfg.Catalog != nil {
@@ -215,7 +225,9 @@ type run struct {
 	patients   patients
 	tableNewer bool // than the catalog
 	// look is set in the run of scout, and gets each instance in place of a file.
-	look func(origin, *erasure.ManifestInstance, erasure.Object) error
+	look looker
+	// needsIssuers says that only a restored ring may get anything. See ErrSharedIDs.
+	needsIssuers bool
 	// scoutFault says why a rejection note may have been found too late.
 	scoutFault error
 	// tombstones are those of the table, and underTombstone the versions of Report.UnderDeletedUIDs.

@@ -72,8 +72,8 @@ func (s suspects) report(r *Report) {
 }
 
 // screen notes the study of an instance that may leave under the wrong patient. change is nil if
-// the instance leaves as it was received.
-func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog.Amendment, in *erasure.ManifestInstance, from erasure.Object) {
+// the instance leaves as it was received, and named is nil if its header cannot be parsed.
+func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog.Amendment, in *erasure.ManifestInstance, named *person) {
 	s := r.suspects
 	later := r.table.amended.renamed[study] && r.cameLater(ctx, in)
 	if change == nil || change.PatientKey.ID == "" {
@@ -85,12 +85,11 @@ func (r *run) screen(ctx context.Context, study, shownIn string, change *catalog
 	if r.table.Head.Strays && !later || s.check[shownIn] {
 		return
 	}
-	header, err := receivedHeader(ctx, in, from, dicom.LeanLimits)
-	if err != nil {
+	if named == nil {
 		s.note(shownIn, false)
 		return
 	}
-	s.compare(study, shownIn, change, personIn(header), in.Provenance.At, later)
+	s.compare(study, shownIn, change, *named, in.Provenance.At, later)
 }
 
 // compare judges an instance for which the table does not vouch, by the person whom it named.

@@ -37,9 +37,15 @@ func (g *Given) For(peer dul.UserInfo) io.WriterTo {
 	return g
 }
 
-// MustWithhold reports whether the instance is rejected, and the peer of For does not descend from
-// the ring of the backup. Such a peer may show it.
-func (g *Given) MustWithhold() bool { return g.out.rejected != 0 && !g.vouched }
+// MustWithhold reports whether the peer of For could get the instance wrong. Any archive may show a
+// rejected instance, or join patients who share an ID. A restored ring knows the issuers, but not
+// every rejection.
+func (g *Given) MustWithhold() bool {
+	if g.vouched {
+		return g.out.rejected != 0 && !g.out.staysHidden
+	}
+	return g.out.rejected != 0 || g.needsVoucher
+}
 
 // Answered notes the Error Comment of the peer's response for the report.
 func (g *Given) Answered(comment string) { g.comment = comment }

@@ -30,7 +30,7 @@ func (e *writeError) Unwrap() error { return e.err }
 
 // endsRescue reports whether the rescue cannot go on after an attempt with this result.
 func endsRescue(ctx context.Context, err error) bool {
-	return errors.As(err, new(*writeError)) || ctx.Err() != nil
+	return errors.As(err, new(*writeError)) || errors.Is(err, ErrSharedIDs) || ctx.Err() != nil
 }
 
 // digesting hashes what it passes on and tells errors of writing from others.
@@ -86,7 +86,7 @@ var errLateNote = errors.New("a rejection note could not be read at first, so th
 // file gives back the data set of from as it leaves: to Config.Store, or as a file.
 func (r *run) file(ctx context.Context, at origin, in *erasure.ManifestInstance, from erasure.Object) (outcome, error) {
 	if r.look != nil {
-		return outcome{}, r.look(at, in, from)
+		return outcome{}, r.look(ctx, at, in, from)
 	}
 	wasRead := r.rejections.read[in.Version]
 	if err := r.readNote(ctx, at.study, in, from); err != nil {
@@ -106,6 +106,9 @@ func (r *run) file(ctx context.Context, at origin, in *erasure.ManifestInstance,
 	if r.cfg.Store == nil || errors.Is(err, ErrWithheld) {
 		if done.there, err = r.save(in, out); err == nil && out.rejected == 0 {
 			r.countPatient(out)
+		}
+		if err == nil && r.cfg.Store != nil {
+			r.report.Withheld[out.study]++
 		}
 	}
 	if err == nil && out.rejected != 0 {
