@@ -518,12 +518,17 @@ func fileInstance(path string) (instance, error) {
 
 // connect opens an association with a node for the given contexts.
 func connect(ctx context.Context, n *testNode, contexts []dul.ProposedContext, roles ...dul.Role) (*dimse.Client, error) {
+	return connectAs(ctx, n, "TEST", contexts, roles...)
+}
+
+// connectAs is connect under a calling title.
+func connectAs(ctx context.Context, n *testNode, title string, contexts []dul.ProposedContext, roles ...dul.Role) (*dimse.Client, error) {
 	conn, err := n.dial(ctx, "tcp", n.DIMSE)
 	if err != nil {
 		return nil, err
 	}
 	return dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
-		CallingAE: "TEST", CalledAE: n.AET, Contexts: contexts, Roles: roles,
+		CallingAE: title, CalledAE: n.AET, Contexts: contexts, Roles: roles,
 	}})
 }
 

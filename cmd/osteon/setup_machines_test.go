@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"net/netip"
@@ -48,34 +49,43 @@ func (w *wan) attach(t *testing.T, address string) *netns {
 	t.Cleanup(func() { wire.Close() })
 	n.must(t, "link set lo up\naddr add "+address+"/24 dev wan0\nlink set wan0 up\n", "ip", "-batch", "-")
 	w.wires.Store(netip.MustParseAddr(address), wire)
-	go w.carry(wire) // until the wire is closed
+	go carry(wire, w.oneWay, w.route) // until the wire is closed
 	return n
 }
 
-func (w *wan) carry(from *os.File) {
+// route returns the wire to which an IP packet is addressed, or nil.
+func (w *wan) route(packet []byte) *os.File {
+	if isIPv4 := packet[0]>>4 == 4; !isIPv4 {
+		return nil
+	}
+	wire, _ := w.wires.Load(netip.AddrFrom4([4]byte(packet[16:20])))
+	to, _ := wire.(*os.File)
+	return to
+}
+
+// carry delays each packet of a TUN or TAP device, and writes it to the device that route names.
+// It ends when from is closed.
+func carry(from *os.File, delay time.Duration, route func(packet []byte) *os.File) {
 	type packet struct {
 		bytes []byte
 		due   time.Time
 	}
-	underWay := make(chan packet, 4096)
+	underWay := make(chan packet, 10000)
 	defer close(underWay)
 	go func() { // ends with carry
 		for p := range underWay {
 			time.Sleep(time.Until(p.due))
-			if to, ok := w.wires.Load(netip.AddrFrom4([4]byte(p.bytes[16:20]))); ok {
-				to.(*os.File).Write(p.bytes)
+			if to := route(p.bytes); to != nil {
+				_, _ = to.Write(p.bytes) // a failure is a lost packet
 			}
 		}
 	}()
-	for {
-		b := make([]byte, 1500)
-		n, err := from.Read(b)
+	for buffer := make([]byte, 2048); ; {
+		n, err := from.Read(buffer)
 		if err != nil {
 			return
 		}
-		if isIPv4 := b[0]>>4 == 4; isIPv4 {
-			underWay <- packet{b[:n], time.Now().Add(w.oneWay)}
-		}
+		underWay <- packet{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
 	}
 }
 

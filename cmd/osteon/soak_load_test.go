@@ -143,7 +143,7 @@ type soakAssociation struct {
 
 func (a *soakAssociation) store(load context.Context, n *testNode, in instance) (err error) {
 	if a.client == nil {
-		if a.client, err = soakCall(load, n, a.title, contextFor(in)); err != nil {
+		if a.client, err = connectAs(load, n, a.title, contextFor(in)); err != nil {
 			return err
 		}
 	}
@@ -171,16 +171,6 @@ func (a *soakAssociation) close() {
 
 // soakPatience is how long a device waits for an answer.
 const soakPatience = 30 * time.Second
-
-func soakCall(ctx context.Context, n *testNode, title string, contexts []dul.ProposedContext, roles ...dul.Role) (*dimse.Client, error) {
-	conn, err := n.dial(ctx, "tcp", n.DIMSE)
-	if err != nil {
-		return nil, err
-	}
-	return dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
-		CallingAE: title, CalledAE: n.AET, Contexts: contexts, Roles: roles,
-	}})
-}
 
 func (p *soakPerson) pid() string {
 	return fmt.Sprintf("PID|1||%s||%s||%s|F", p.id, p.name(p.married.Load()), p.birth)
@@ -294,7 +284,7 @@ func (s *soak) getSeries(n *testNode, study *soakStudy) error {
 	ctx, cancel := context.WithTimeout(s.ctx, 10*soakPatience) // it may have to wait for the others
 	defer cancel()
 	explicit := []string{dicom.ExplicitVRLittleEndian}
-	client, err := soakCall(ctx, n, "RESEARCH", []dul.ProposedContext{
+	client, err := connectAs(ctx, n, "RESEARCH", []dul.ProposedContext{
 		{ID: 1, AbstractSyntax: soakCT, TransferSyntaxes: explicit},
 		{ID: 3, AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: explicit},
 	}, dul.Role{SOPClass: soakCT, SCP: true})

@@ -97,8 +97,9 @@ func (w *soakWorld) layLine(site string) {
 		}
 		w.t.Cleanup(func() { ends[i].Close() })
 	}
-	go carryFrames(ends[0], ends[1]) // both end when the devices are closed
-	go carryFrames(ends[1], ends[0])
+	for i, from := range ends {
+		go carry(from, soakLineDelay, func([]byte) *os.File { return ends[1-i] }) // until it is closed
+	}
 	script := fmt.Sprintf("link add lan-%s up type bridge\nlink set out-%[1]s master lan-%[1]s up\nlink set in-%[1]s master br0 up\n", site)
 	for i, n := range w.nodes {
 		if n.Site == site {
@@ -106,28 +107,6 @@ func (w *soakWorld) layLine(site string) {
 		}
 	}
 	hub.must(w.t, script, "ip", "-batch", "-")
-}
-
-func carryFrames(from, to *os.File) {
-	type frame struct {
-		due  time.Time
-		data []byte
-	}
-	line := make(chan frame, 4096)
-	defer close(line)
-	go func() { // ends with carryFrames
-		for f := range line {
-			time.Sleep(time.Until(f.due))
-			_, _ = to.Write(f.data) // a failure is a lost packet
-		}
-	}()
-	for buffer := make([]byte, 2048); ; {
-		n, err := from.Read(buffer)
-		if err != nil {
-			return
-		}
-		line <- frame{time.Now().Add(soakLineDelay), bytes.Clone(buffer[:n])}
-	}
 }
 
 func (w *soakWorld) setLines(rate string, sites ...string) {

@@ -105,31 +105,9 @@ func delayPackets(b *testing.B, hosts []*host, delay time.Duration) {
 		b.Cleanup(func() { devices[h.address].Close() })
 		h.must(b, fmt.Sprintf("link set far0 up txqueuelen 10000\nroute add 10.77.0.0/25 dev far0 src %s\n", h.address), "ip", "-batch", "-")
 	}
-	type packet struct {
-		due  time.Time
-		data []byte
-	}
+	route := func(packet []byte) *os.File { return devices[net.IP(packet[16:20]).String()] }
 	for _, from := range devices {
-		line := make(chan packet, 10000)
-		go func() { // both goroutines end when the device is closed
-			defer close(line)
-			for {
-				data := make([]byte, 1500)
-				n, err := from.Read(data)
-				if err != nil {
-					return
-				}
-				line <- packet{time.Now().Add(delay), data[:n]}
-			}
-		}()
-		go func() {
-			for p := range line {
-				time.Sleep(time.Until(p.due))
-				if to := devices[net.IP(p.data[16:20]).String()]; to != nil {
-					_, _ = to.Write(p.data) // a failure is a lost packet
-				}
-			}
-		}()
+		go carry(from, delay, route) // until the device is closed
 	}
 }
 
