@@ -45,6 +45,7 @@ func resetRSS(t testing.TB, pid int) {
 func (r *testRing) keepHeap(n *testNode, what string) {
 	client := adminHTTP(n)
 	defer client.CloseIdleConnections()
+	client.Timeout = ringPatience
 	response, err := client.Get("http://node/debug/pprof/heap")
 	if err != nil {
 		r.t.Logf("heap profile of %s: %v", n.ID, err)

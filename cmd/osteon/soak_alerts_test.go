@@ -5,7 +5,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"regexp"
 	"slices"
@@ -22,6 +21,8 @@ type soakIncident struct {
 	Key, Found         string
 	Critical, Flapping bool
 	Ended              time.Time
+	// told adds the earlier critical texts. A node that fails again while its outage flaps gets no new message.
+	told string
 }
 
 // soakAlerts has what the admin believes: the last word on each incident.
@@ -48,16 +49,8 @@ func (s *soak) receiveAlerts() {
 		}
 	})}
 	s.t.Cleanup(func() { server.Close() })
-	for _, h := range s.hosts(s.nodes...) {
-		if err := h.within(func() error {
-			l, err := net.Listen("tcp", soakWebhook)
-			if err == nil {
-				go server.Serve(l) // until the server is closed
-			}
-			return err
-		}); err != nil {
-			s.t.Fatal(err)
-		}
+	for _, n := range s.nodes {
+		go server.Serve(s.listen(n, soakWebhook)) // until the server is closed
 	}
 }
 
@@ -70,10 +63,22 @@ func (s *soak) hear(from string, in soakIncident) {
 		return
 	}
 	s.logf("ALERT from %s: %s (critical: %t, flapping: %t): %s", from, in.Key, in.Critical, in.Flapping, in.Found)
+	before, isOpen := s.alerts.open[in.Key]
+	if in.told = in.Found; in.Critical && before.Critical {
+		in.told += "; " + before.told
+	}
 	s.alerts.open[in.Key] = in
-	if !isSoakStanding(in) && !s.history.has(time.Now().Add(-soakAlertDue), func(f *soakFault) bool { return f.explains(in) }) {
+	isRepeated := isOpen && in.Found == before.Found && in.Critical == before.Critical
+	if !isRepeated && !isSoakStanding(in) && !s.isExplained(in) {
 		s.fail("an alert without a fault", "%s: %s", in.Key, in.Found)
 	}
+}
+
+// isExplained reports whether an incident comes from a fault that lasts, or has just ended. The
+// rebuild after a lost site takes longer.
+func (s *soak) isExplained(in soakIncident) bool {
+	return s.history.has(time.Now().Add(-soakAlertDue), func(f *soakFault) bool { return f.explains(in) }) ||
+		isRebuild(in) && s.history.has(time.Now().Add(-soakTidy), (*soakFault).isLoss)
 }
 
 // soakStanding matches the warnings that are true all day, because the disks are 80 % full.
@@ -81,28 +86,35 @@ var soakStanding = regexp.MustCompile(`^((shard )?space@|capacity)`)
 
 func isSoakStanding(in soakIncident) bool { return !in.Critical && soakStanding.MatchString(in.Key) }
 
-// soakConsequence matches what follows from nodes that are away or do not store.
-var soakConsequence = regexp.MustCompile(`^(ready|stores|rebuild|repair|redundancy|link/)`)
+// isRebuild reports whether an incident says that the redundancy is not back yet.
+func isRebuild(in soakIncident) bool {
+	return matchesKey(`^(rebuild|repair|redundancy)`, in) || strings.HasPrefix(in.Found, "redundancy is reduced")
+}
 
 // explains reports whether a fault is the cause of an incident.
 func (f *soakFault) explains(in soakIncident) bool {
-	isAway := f.effect == soakDown || f.effect == soakIsland
-	return f.causes(in) || matchesKey(f.follows, in) ||
-		isAway && (soakConsequence.MatchString(in.Key) || strings.HasPrefix(in.Found, "redundancy is reduced"))
+	switch {
+	case f.causes(in, in.Found) || matchesKey(f.follows, in):
+		return true
+	case f.isSteady():
+		return false
+	case matchesKey(`^(ready|stores)`, in): // the other nodes must be ready, and store
+		return f.isNamed(in.Key + in.Found)
+	}
+	return isRebuild(in) || matchesKey(`^(link/|commitment)`, in)
 }
 
 func matchesKey(pattern string, in soakIncident) bool {
 	return pattern != "" && regexp.MustCompile(pattern).MatchString(in.Key)
 }
 
-// causes reports whether an incident is the fault's own, and names the place.
-func (f *soakFault) causes(in soakIncident) bool {
-	if !matchesKey(f.alert, in) {
-		return false
-	}
-	isNamed := func(n *testNode) bool { return strings.Contains(in.Found, n.ID) }
-	// An island reports that all others are away.
-	return f.effect == soakOldArchive || f.effect == soakIsland || slices.ContainsFunc(f.hit, isNamed)
+// causes reports whether an incident is the fault's own, and its text names the place.
+func (f *soakFault) causes(in soakIncident, text string) bool {
+	return matchesKey(f.alert, in) && (f.effect == soakOldArchive || f.isNamed(text))
+}
+
+func (f *soakFault) isNamed(text string) bool {
+	return slices.ContainsFunc(f.hit, func(n *testNode) bool { return strings.Contains(text, n.ID) })
 }
 
 // wantAlert wants the admin to know of a fault that has lasted.
@@ -110,7 +122,7 @@ func (s *soak) wantAlert(f *soakFault) {
 	s.alerts.mu.Lock()
 	defer s.alerts.mu.Unlock()
 	for _, in := range s.alerts.open {
-		if f.causes(in) && !isSoakStanding(in) {
+		if f.causes(in, in.told) && !isSoakStanding(in) {
 			return
 		}
 	}

@@ -68,6 +68,21 @@ func (s *soak) judge(kind string, n *testNode, began time.Time, excused bool, er
 	return err == nil
 }
 
+// soakWanted is how many instances the run must acknowledge.
+func soakWanted() int64 { return soakInstances * soakTime.Milliseconds() / soakFull.Milliseconds() }
+
+// completeLoad lets the load go on if a slow machine has acknowledged too few instances, for at most
+// half of the run's time.
+func (s *soak) completeLoad() {
+	if s.acked.Load() >= soakWanted() {
+		return
+	}
+	s.logf("%d of %d instances are acknowledged, so the load goes on without faults", s.acked.Load(), soakWanted())
+	for s.acked.Load() < soakWanted() && time.Since(s.began) < *soakTime*3/2 {
+		s.pause(time.Second)
+	}
+}
+
 func (s *soak) reportLoad() {
 	for _, kind := range slices.Sorted(maps.Keys(s.tallies)) {
 		t := s.tallies[kind]
@@ -79,13 +94,13 @@ func (s *soak) reportLoad() {
 		s.logf("%s: %d requests, median %s, 99th percentile %s, longest %s; %d more failed where a fault excuses it",
 			kind, len(t.took), at(50), at(99), at(100), t.excused)
 	}
-	for _, kind := range []string{"store", "HL7", "view", "bulk read"} {
+	for _, kind := range []string{"store", "HL7", "commitment request", "view", "bulk read"} {
 		if t := s.tallies[kind]; t == nil || len(t.took) == 0 {
 			s.fail("too little load", "no %s was judged", kind)
 		}
 	}
 	s.logf("%d instances were acknowledged", s.acked.Load())
-	if want := int64(soakRate * soakTime.Seconds()); s.acked.Load() < want {
+	if want := soakWanted(); s.acked.Load() < want {
 		s.fail("too little load", "%d instances were acknowledged, want %d", s.acked.Load(), want)
 	}
 }
@@ -118,6 +133,9 @@ func (s *soak) scanner(home *testNode, issuer string, rng *rand.Rand) {
 		}
 		link.close()
 		s.conclude(study, rng)
+		if rng.IntN(10) == 0 && !study.doomed {
+			s.askCommitment(n, study)
+		}
 		s.patients.end(study)
 	}
 }
@@ -205,6 +223,8 @@ func (s *soak) conclude(study *soakStudy, rng *rand.Rand) {
 
 // sendHL7 repeats a message at one node after the other, until one acknowledges it.
 func (s *soak) sendHL7(study *soakStudy, rng *rand.Rand, kind string, segments ...string) bool {
+	study.person.messages.Lock()
+	defer study.person.messages.Unlock()
 	control := fmt.Sprint(study.number, kind[4:])
 	header := fmt.Sprintf(`MSH|^~\&|%s||OSTEON||%s||%s|%s|P|2.5.1`, study.person.issuer, hl7.FormatTime(time.Now()), kind, control)
 	text := strings.Join(append([]string{header, study.person.pid()}, segments...), "\r") + "\r"
@@ -241,7 +261,7 @@ func (s *soak) curator(rng *rand.Rand) {
 			doomed = append(doomed, s.patients.ripen(since)...)
 		}
 		n, began := s.nodes[rng.IntN(len(s.nodes))], time.Now()
-		if len(doomed) == 0 || s.history.isolates(n, began) {
+		if len(doomed) == 0 || s.history.isolates(n, began) || s.history.troubles(n, began) {
 			continue
 		}
 		err := s.deleteStudy(n, doomed[0])

@@ -35,6 +35,8 @@ type soakPerson struct {
 	married, renamed atomic.Bool
 	// mixedUp is set if a study of the twin has this person's ID.
 	mixedUp atomic.Bool
+	// messages keeps the messages about her in order, as a RIS does.
+	messages sync.Mutex
 }
 
 func (p *soakPerson) name(married bool) string {
@@ -60,11 +62,18 @@ type soakStudy struct {
 	merged, reported atomic.Bool  // a node has acknowledged the message
 	deleted          atomic.Bool
 	ended            time.Time
+
+	// requests counts the requests for Storage Commitment, and asked is set once a node has accepted one.
+	// refused is set if the scanner has to ask again, and answered after the last report.
+	requests                 atomic.Int64
+	asked, refused, answered atomic.Bool
 }
 
 func (s *soakStudy) uid() string       { return fmt.Sprint("2.25.", 1_000_000+s.number) }
 func (s *soakStudy) accession() string { return fmt.Sprint("A", s.number) }
 func (s *soakStudy) finding() string   { return fmt.Sprintf("Finding number %d.", s.number) }
+
+func (s *soakStudy) instanceUID(i int) string { return fmt.Sprint(s.uid(), ".1.", i) }
 
 // isOrdered reports whether the study has an order and a report.
 func (s *soakStudy) isOrdered() bool { return !s.careless && !s.emergency && !s.old && !s.doomed }
@@ -74,7 +83,7 @@ func (s *soakStudy) dataset(i int) *dicom.Dataset {
 	if s.emergency {
 		birth = ""
 	}
-	d := dicom.ItemWith(dicom.SOPClassUID, soakCT, dicom.SOPInstanceUID, fmt.Sprint(s.uid(), ".1.", i),
+	d := dicom.ItemWith(dicom.SOPClassUID, soakCT, dicom.SOPInstanceUID, s.instanceUID(i),
 		dicom.StudyDate, s.date.Format("20060102"), dicom.StudyTime, "101500", dicom.AccessionNumber, s.accession(),
 		dicom.Modality, "CT", dicom.PatientName, s.sentName, dicom.PatientID, s.sentID,
 		dicom.IssuerOfPatientID, s.person.issuer, dicom.PatientBirthDate, birth, dicom.PatientSex, "F",
@@ -140,7 +149,7 @@ func (s *soakStudy) checkPatient(id, name, birth string, final bool) error {
 // soakCorrected are the attributes that a correction of the patient may change or add.
 var soakCorrected = []dicom.Tag{
 	dicom.PatientID, dicom.PatientName, dicom.PatientBirthDate, dicom.OriginalAttributesSequence,
-	dicom.InstanceCoercionDateTime, dicom.SpecificCharacterSet,
+	dicom.InstanceCoercionDateTime,
 }
 
 // A soakReading checks the objects that a node returns for a study.

@@ -9,20 +9,13 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"osteon/dicomsvc/migrate"
-	"osteon/erasure/place"
-	"osteon/erasure/shard"
-	"osteon/node/health"
 )
 
 var (
@@ -31,11 +24,13 @@ var (
 )
 
 const (
-	// soakRate is the least number of acknowledged instances a second: 500,000 in 90 minutes.
-	soakRate = 500_000.0 / (90 * 60)
-	// soakTidy is how long the ring may take to seal, copy and clean up after the last fault.
-	// After the loss of a site, it seals thousands of packs anew at a gentle pace.
-	soakTidy = 30 * time.Minute
+	// A day of soakFull must acknowledge soakInstances, and a shorter one its share.
+	soakFull, soakInstances = 90 * time.Minute, 500_000
+	// soakTidy is how long the ring may take to seal, copy and clean up after the load. It seals
+	// packs anew only after five calm minutes, and then at most one in two seconds at each node.
+	soakTidy = 25 * time.Minute
+	// soakTidyEach is what each of the last checks may wait, even if others have used up soakTidy.
+	soakTidyEach = 3 * time.Minute
 	// soakShown is how many failures of one kind the log shows.
 	soakShown = 10
 	// soakWarm is the shortest run in whose first quarter a node fills its caches.
@@ -45,12 +40,13 @@ const (
 // A soak is a bad day of a hospital group.
 type soak struct {
 	*soakWorld
-	t      *testing.T
-	seed   uint64
-	began  time.Time
-	ctx    context.Context // ends with the load
-	work   sync.WaitGroup
-	canary canary
+	t            *testing.T
+	seed         uint64
+	began, ended time.Time // of the load
+	// ctx ends with the load and its work, and day with the last check and the watchers.
+	ctx, day       context.Context
+	work, watchers sync.WaitGroup
+	canary         canary
 
 	patients *soakPatients
 	history  soakHistory
@@ -60,7 +56,9 @@ type soak struct {
 	mu       sync.Mutex
 	failures map[string]int
 	tallies  map[string]*soakTally
-	samples  map[*testNode][]soakSample
+	samples  map[soakUse][]float64
+	uses     string // the last samples, for the log
+	awaited  string // by one of the last checks
 }
 
 // TestSoak runs the built program on three sites with its default settings, filled disks and thin
@@ -71,37 +69,67 @@ func TestSoak(t *testing.T) {
 	}
 	s := &soak{
 		t: t, seed: seeded(t), soakWorld: newSoakWorld(t),
-		failures: map[string]int{}, tallies: map[string]*soakTally{}, samples: map[*testNode][]soakSample{},
+		failures: map[string]int{}, tallies: map[string]*soakTally{}, samples: map[soakUse][]float64{},
 	}
 	s.patients = newSoakPatients(s.seed)
 	s.fillOldArchive()
 	s.register()
-	var stop context.CancelFunc
-	s.ctx, stop = context.WithCancel(t.Context())
-	endLoad := func() {
-		stop()
-		s.work.Wait()
-	}
-	defer endLoad()
+	var endDay, endLoad context.CancelFunc
+	s.day, endDay = context.WithCancel(t.Context())
+	s.ctx, endLoad = context.WithCancel(s.day)
 	s.began = time.Now()
+	watchdog := time.AfterFunc(*soakTime*3/2+2*soakTidy, s.giveUp)
+	defer func() {
+		endDay()
+		s.work.Wait()
+		s.watchers.Wait()
+		watchdog.Stop()
+		s.sumUp()
+	}()
 	s.receiveAlerts()
-	s.startLoad()
+	s.receiveReports()
+	s.watchers.Go(s.watchUse)
+	s.watchers.Go(s.showProgress)
 	s.work.Go(func() { s.canary.run(s.ctx, s.dir) })
-	s.work.Go(s.watchUse)
+	s.startLoad()
 	s.runFaults(rand.New(rand.NewPCG(s.seed, 9)))
+	s.completeLoad()
 	endLoad()
+	s.work.Wait()
+	s.ended = time.Now()
 
 	s.reportLoad()
 	s.checkGrowth()
 	s.setLines(soakLineWide, s.siteList()...) // only to shorten the last checks
 	s.awaitMigration()
+	s.checkCommitments()
 	s.checkShards()
 	s.checkArchive()
 	s.checkQuestions()
-	s.awaitSameState(s.nodes...)
+	s.checkCatalogs()
 	s.checkAlerts()
+	s.wantNoExit()
+}
+
+// giveUp ends a run that hangs. The nodes write their stacks to their logs, and all calls to them fail.
+func (s *soak) giveUp() {
+	s.fail("the run hangs", "the nodes get SIGQUIT")
+	for _, m := range s.members {
+		m.signal(syscall.SIGQUIT)
+	}
+}
+
+// sumUp repeats the kinds of failure, and keeps what helps to explain them.
+func (s *soak) sumUp() {
+	if s.t.Failed() {
+		for _, n := range s.nodes {
+			s.keepHeap(n, "soak last")
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, kind := range slices.Sorted(maps.Keys(s.failures)) {
-		t.Errorf("%d times: %s", s.failures[kind], kind)
+		s.t.Errorf("%d times: %s", s.failures[kind], kind)
 	}
 }
 
@@ -123,95 +151,41 @@ func (s *soak) fail(kind, format string, args ...any) {
 }
 
 // pause reports whether the load goes on after a wait.
-func (s *soak) pause(d time.Duration) bool {
+func (s *soak) pause(d time.Duration) bool { return outlasts(s.ctx, d) }
+
+// outlasts waits for d, and reports whether ctx has lasted that long.
+func outlasts(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-s.ctx.Done():
+	case <-ctx.Done():
 		return false
 	case <-time.After(d):
-		return s.ctx.Err() == nil
+		return ctx.Err() == nil
 	}
 }
 
-// awaitTidy polls until pending names nothing, for at most soakTidy.
-func (s *soak) awaitTidy(kind string, pending func() string) {
-	s.t.Helper()
-	for left := newPatience(soakTidy); ; time.Sleep(15 * time.Second) {
-		what := pending()
-		if what == "" {
-			return
+// showProgress logs one line a minute.
+func (s *soak) showProgress() {
+	for outlasts(s.day, time.Minute) {
+		load, _ := os.ReadFile("/proc/loadavg") // only for the log
+		s.mu.Lock()
+		failures := 0
+		for _, n := range s.failures {
+			failures += n
 		}
-		if left.over() {
-			s.fail(kind, "after %s: %s", soakTidy, what)
-			return
+		detail := s.uses
+		if s.awaited != "" {
+			detail += "; waiting: " + s.awaited
 		}
+		s.mu.Unlock()
+		s.logf("%d acknowledged, %d failures; load %.4s; MiB (of heap)/files/goroutines/%% free:%s", s.acked.Load(), failures, load, detail)
 	}
 }
 
-func (s *soak) awaitMigration() {
-	s.awaitTidy("the migration does not end", func() string {
-		list, err := s.nodes[0].admin().Migrations(s.t.Context())
-		if err != nil || len(list) != 1 || list[0].State != migrate.UpToDate || list[0].Copied != int64(s.patients.old) {
-			return fmt.Sprintf("%+v, %v", list, err)
-		}
-		s.logf("the migration has copied %d studies with %d instances", list[0].Copied, list[0].CopiedInstances)
-		return ""
-	})
+// A soakUse is one of the soakUses of a node.
+type soakUse struct {
+	node   *testNode
+	figure int
 }
-
-// checkShards wants every study to be sealed against the loss of a site. Each node must then have
-// exactly the shards that the catalog lists.
-func (s *soak) checkShards() {
-	for _, n := range s.nodes { // a node looks for surplus shards only once a day
-		if _, err := n.admin().Scrub(s.t.Context()); err != nil {
-			s.t.Fatal(err)
-		}
-	}
-	s.awaitTidy("studies or shards are not in order", func() string {
-		for _, n := range s.nodes {
-			status, err := n.admin().Status(s.t.Context())
-			if err != nil || !status.Ready || status.Waiting > 0 {
-				return fmt.Sprintf("%s is not ready, or has %d instances waiting: %v", n.ID, status.Waiting, err)
-			}
-		}
-		listed, seen := map[string]int{}, map[place.PackID]bool{}
-		for _, study := range slices.Backward(s.patients.kept()) { // the newest is sealed last
-			report, err := s.nodes[0].admin().Study(s.t.Context(), study.uid())
-			if err != nil || report.State != "sealed" || !report.Survives.Data.Meets(place.SurviveSite) {
-				return fmt.Sprintf("study %d is %s and survives %s: %v", study.number, report.State, report.Survives.Data, err)
-			}
-			countShards(report, seen, listed)
-		}
-		for _, n := range s.nodes {
-			have, err := shard.Count(vfs.Default, filepath.Join(n.Dir, "shards"))
-			if err != nil || have != listed[n.ID] {
-				return fmt.Sprintf("%s has %d shards, and the catalog lists %d: %v", n.ID, have, listed[n.ID], err)
-			}
-			// A node that was away for long can bring back shards of packs that the ring has forgotten.
-			wasLost := s.history.has(s.began, func(f *soakFault) bool { return f.lasts > soakGrace && slices.Contains(f.hit, n) })
-			q, err := n.admin().Scrubbed(s.t.Context())
-			if err != nil || q.Quarantined > 0 && !wasLost || q.Waiting > 0 {
-				return fmt.Sprintf("%s has %d unknown and %d damaged shards: %v", n.ID, q.Quarantined, q.Waiting, err)
-			}
-		}
-		s.logf("every study is sealed, and the disks have the catalog's shards: %v", listed)
-		return ""
-	})
-}
-
-func countShards(report health.StudyReport, seen map[place.PackID]bool, byNode map[string]int) {
-	for _, p := range report.Packs {
-		if seen[p.Pack] {
-			continue
-		}
-		seen[p.Pack] = true
-		for _, at := range p.Shards {
-			byNode[at.Node]++
-		}
-	}
-}
-
-// A soakSample is what a node uses of its machine, in the order of soakUses.
-type soakSample [3]float64
 
 // soakUses says how much each figure may grow from the second quarter of the run to the last: by a
 // part of it, and by some more. The pool of idle connections between nodes varies by about 40.
@@ -224,49 +198,82 @@ var soakUses = [3]struct {
 	{"go_goroutines", 0.1, 48},
 }
 
-// watchUse samples every node, and logs the samples now and then.
+// watchUse samples every node that is not down.
 func (s *soak) watchUse() {
-	for round := 1; s.pause(5 * time.Second); round++ {
+	tooLarge, isEarly := map[*testNode]bool{}, true
+	for outlasts(s.day, 5*time.Second) {
+		if isEarly && time.Since(s.began) > *soakTime*3/8 {
+			isEarly = false
+			s.keepSparedHeaps("soak second quarter")
+		}
 		line := ""
 		for _, n := range s.nodes {
-			if s.history.troubles(n, time.Now()) {
+			if s.history.isDown(n, time.Now()) {
 				continue
 			}
 			metrics := n.metrics()
-			var use soakSample
+			var use [len(soakUses)]float64
 			for i, u := range soakUses {
-				use[i], _ = strconv.ParseFloat(metrics[u.metric], 64) // a silent node has no memory
+				use[i], _ = strconv.ParseFloat(metrics[u.metric], 64) // 0 if the node is silent
 			}
-			if use[0] == 0 {
+			if slices.Contains(use[:], 0) {
 				continue
 			}
-			if use[0] > nodeRSSMax {
+			if use[0] > nodeRSSMax && !tooLarge[n] {
+				tooLarge[n] = true
 				s.fail("too much memory", "%s has %.0f MiB resident", n.ID, use[0]/(1<<20))
+				s.keepHeap(n, "soak too large")
 			}
-			s.samples[n] = append(s.samples[n], use)
-			line += fmt.Sprintf("  %s %.0f/%.0f/%.0f/%d", n.ID, use[0]/(1<<20), use[1], use[2], s.freePercent(n))
+			s.sample(n, use[:])
+			heap, _ := strconv.ParseFloat(metrics["go_memstats_next_gc_bytes"], 64) // only for the log
+			line += fmt.Sprintf("  %s %.0f (%.0f)/%.0f/%.0f/%d", n.ID, use[0]/(1<<20), heap/(1<<20), use[1], use[2], s.freePercent(n))
 		}
-		if round%24 == 0 {
-			load, _ := os.ReadFile("/proc/loadavg") // only for the log
-			s.logf("%d acknowledged; load %.4s; MiB/files/goroutines/%% free:%s", s.acked.Load(), load, line)
-		}
+		s.mu.Lock()
+		s.uses = line
+		s.mu.Unlock()
+	}
+}
+
+// sample keeps what a node uses under the load. A node that misses others has far fewer connections,
+// so only its memory counts then.
+func (s *soak) sample(n *testNode, use []float64) {
+	if s.ctx.Err() != nil {
+		return
+	}
+	if s.history.has(time.Now(), func(f *soakFault) bool { return f.effect == soakDown || f.effect == soakIsland }) {
+		use = use[:1]
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, value := range use {
+		s.samples[soakUse{n, i}] = append(s.samples[soakUse{n, i}], value)
+	}
+}
+
+// keepSparedHeaps keeps profiles of a long run, whose difference shows what has grown.
+func (s *soak) keepSparedHeaps(when string) {
+	if *soakTime < soakWarm {
+		return
+	}
+	for _, n := range s.site(soakSpared) {
+		s.keepHeap(n, when)
 	}
 }
 
 // checkGrowth judges the nodes that were never started anew.
 func (s *soak) checkGrowth() {
+	s.keepSparedHeaps("soak last quarter")
 	for _, n := range s.site(soakSpared) {
-		samples := s.samples[n]
-		quarter := len(samples) / 4
-		if quarter == 0 {
-			s.fail("no samples", "%s gave %d samples", n.ID, len(samples))
-			continue
-		}
 		for i, u := range soakUses {
-			median := func(some []soakSample) float64 {
-				sorted := slices.SortedFunc(slices.Values(some), func(a, b soakSample) int { return int(a[i] - b[i]) })
-				return sorted[len(sorted)/2][i]
+			s.mu.Lock()
+			samples := s.samples[soakUse{n, i}]
+			s.mu.Unlock()
+			quarter := len(samples) / 4
+			if quarter == 0 {
+				s.fail("no samples", "%s gave %d samples of %s", n.ID, len(samples), u.metric)
+				continue
 			}
+			median := func(some []float64) float64 { return slices.Sorted(slices.Values(some))[len(some)/2] }
 			before, after := median(samples[quarter:2*quarter]), median(samples[len(samples)-quarter:])
 			s.logf("%s of %s: %.0f in the second quarter, %.0f in the last", u.metric, n.ID, before, after)
 			stillFills := i == 0 && *soakTime < soakWarm // nodeRSSMax bounds it all the same

@@ -6,18 +6,15 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"mime"
 	"mime/multipart"
 	"net/http"
-	"sync"
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/node/admin"
 )
 
 // viewer looks up a patient, and opens one of her studies. Some are still in the old archive.
@@ -33,16 +30,18 @@ func (s *soak) viewer(rng *rand.Rand) {
 		}
 		n, began := s.nodes[rng.IntN(len(s.nodes))], time.Now()
 		ctx, cancel := context.WithTimeout(s.ctx, 2*soakPatience)
-		err := s.view(ctx, n, study, false)
+		err := s.listStudies(ctx, n, study, false)
+		excused := s.history.isDown(n, began) // an island answers queries (P7)
+		if err == nil {
+			err = s.readStudy(ctx, n, study, false)
+			excused = s.history.isolates(n, began) || study.old && s.history.troubles(n, began) // the node may have to store it
+		}
 		cancel()
-		s.judge(kind, n, began, s.history.isolates(n, began) || study.old && s.history.lacksOldArchive(began), err)
+		s.judge(kind, n, began, excused || study.old && s.history.lacksOldArchive(began), err)
 	}
 }
 
-func (s *soak) view(ctx context.Context, n *testNode, study *soakStudy, final bool) error {
-	if err := s.listStudies(ctx, n, study, final); err != nil {
-		return err
-	}
+func (s *soak) readStudy(ctx context.Context, n *testNode, study *soakStudy, final bool) error {
 	response, err := s.ask(ctx, n, "/studies/"+study.uid(), `multipart/related; type="application/dicom"; transfer-syntax=*`)
 	if err != nil {
 		return err
@@ -140,61 +139,3 @@ func (s *soak) listStudies(ctx context.Context, n *testNode, wanted *soakStudy, 
 	}
 	return nil
 }
-
-// checkArchive reads every study, at the nodes in turn. No node may have a deleted one.
-func (s *soak) checkArchive() {
-	var readers sync.WaitGroup
-	kept := s.patients.kept()
-	for first, n := range s.nodes {
-		readers.Go(func() {
-			for i := first; i < len(kept); i += len(s.nodes) {
-				if err := s.view(s.t.Context(), n, kept[i], true); errors.Is(err, errHarm) {
-					s.fail("a wrong answer", "at %s: %v", n.ID, err)
-				} else if err != nil {
-					s.fail("the last reading failed", "at %s: %v", n.ID, err)
-				}
-			}
-			for _, study := range s.patients.studies {
-				if !study.deleted.Load() {
-					continue
-				}
-				if matches, err := s.search(s.t.Context(), n, "StudyInstanceUID="+study.uid()); err != nil || len(matches) > 0 {
-					s.fail("a deleted study is back", "study %d at %s: %v", study.number, n.ID, err)
-				}
-			}
-		})
-	}
-	readers.Wait()
-	s.logf("%d studies were read back", len(kept))
-}
-
-// checkQuestions wants a question wherever twins share an ID, and about no other study.
-func (s *soak) checkQuestions() {
-	questions, err := s.nodes[0].admin().Questions(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	type patient struct{ id, issuer string }
-	asked, kinds := map[patient]bool{}, map[string]int{}
-	for _, q := range questions {
-		kinds[q.Kind]++
-		if study := s.patients.study(q.Study); study != nil {
-			asked[patient{study.sentID, study.person.issuer}] = true
-			if !study.careless && !study.person.mixedUp.Load() {
-				s.fail("a needless question", "about study %d: %s", study.number, s.describe(q))
-			}
-		}
-	}
-	s.logf("open questions: %v", kinds)
-	own := map[patient]bool{}
-	for _, study := range s.patients.kept() {
-		own[patient{study.sentID, study.person.issuer}] = own[patient{study.sentID, study.person.issuer}] || !study.careless
-	}
-	for _, study := range s.patients.kept() {
-		if p := (patient{study.sentID, study.person.issuer}); study.careless && own[p] && !asked[p] {
-			s.fail("a missing question", "study %d has the ID of its patient's twin", study.number)
-		}
-	}
-}
-
-func (s *soak) describe(q admin.Question) []byte { return s.command("qc", "show", q.ID) }

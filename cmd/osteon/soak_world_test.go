@@ -32,6 +32,7 @@ const (
 type soakWorld struct {
 	*fleet
 	volumes map[*testNode]*volume
+	ballast []*ballast // of the fault "full disk"
 	old     *orthanc
 	token   string // of the viewers
 }
@@ -63,10 +64,7 @@ func newSoakWorld(t *testing.T) *soakWorld {
 	w := &soakWorld{fleet: startFleetIn(t, dir, plan), volumes: map[*testNode]*volume{}}
 	for i, n := range w.nodes {
 		w.volumes[n] = volumes[i]
-		volumes[i].fill(soakDiskFree)
-		if err := os.Rename(filepath.Join(n.Dir, "ballast"), filepath.Join(n.Dir, "old-ballast")); err != nil {
-			t.Fatal(err) // a fault adds another
-		}
+		w.fillDisk(n, soakDiskFree, "old-ballast")
 	}
 	for _, site := range w.siteList() {
 		w.layLine(site)
@@ -126,6 +124,28 @@ func (w *soakWorld) freePercent(n *testNode) uint64 {
 	return 100 * s.Bavail / (s.Blocks - s.Bfree + s.Bavail)
 }
 
+// listen opens a port on a node's machine, which the node reaches also on an island.
+func (w *soakWorld) listen(n *testNode, address string) (l net.Listener) {
+	if err := w.members[n.ID].host.within(func() (err error) {
+		l, err = net.Listen("tcp", address)
+		return err
+	}); err != nil {
+		w.t.Fatal(err)
+	}
+	return l
+}
+
+// fillDisk adds a file with the given name that leaves so much of a node's disk free.
+func (w *soakWorld) fillDisk(n *testNode, freePercent uint64, name string) *ballast {
+	b := w.volumes[n].fill(freePercent)
+	path := filepath.Join(n.Dir, name)
+	if err := os.Rename(b.path, path); err != nil {
+		w.t.Fatal(err)
+	}
+	b.path = path
+	return b
+}
+
 // command runs a command at the first node, and returns its JSON.
 func (w *soakWorld) command(args ...string) []byte {
 	w.t.Helper()
@@ -143,7 +163,8 @@ func (s *soak) register() {
 	}
 	s.command("survive", "set", "site")
 	for _, issuer := range soakIssuers {
-		s.command("ae", "add", "CT-"+issuer, "--from", "127.0.0.1", "--allow", "store", "--issuer", issuer)
+		s.command("ae", "add", "CT-"+issuer, "--from", "127.0.0.1", "--issuer", issuer,
+			"--allow", "store,commitment", "--commitment", soakReports)
 		s.command("hl7", "sender", "add", issuer, "--from", "127.0.0.1", "--issuer", issuer)
 	}
 	s.command("ae", "add", "RESEARCH", "--from", "127.0.0.1", "--allow", "query,retrieve")
