@@ -14,6 +14,7 @@ import (
 	"osteon/erasure/internal/shelf"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 )
 
 // fillPasses is how often Cache.Fill goes through a pack. A pass leaves gaps while memory is short.
@@ -61,7 +62,7 @@ type Cache struct {
 func newCache(s *Store) *Cache {
 	c := &Cache{store: s, open: map[place.EncodeID]*cachedPack{}}
 	c.shelf = shelf.Open(shelf.Config{
-		FS: s.cfg.FS, Dir: s.cfg.FS.PathJoin(s.cfg.Dir, "cache"), Allowed: c.Allowed, Now: s.cfg.Now, Log: s.cfg.Log,
+		FS: s.cfg.FS, Dir: s.cfg.FS.PathJoin(s.cfg.Dir, "cache"), Allowed: c.writable, Now: s.cfg.Now, Log: s.cfg.Log,
 	})
 	return c
 }
@@ -114,6 +115,16 @@ func (c *Cache) Allowed() int64 {
 	both := c.store.HotAllowed()
 	allowed := both - min(c.store.journal.Stats().HotBytes, both/2)
 	c.size.Store(allowed)
+	return allowed
+}
+
+// writable is Allowed, but never more than leaves the journal its room. Hot copies give way only at
+// the next eviction, and an image must not be refused until then.
+func (c *Cache) writable() int64 {
+	allowed := c.Allowed()
+	if free, total, err := c.store.cfg.Free(); err == nil && total > 0 {
+		return min(allowed, c.Bytes()+room.Disk{Free: free, Total: total, IsFirst: true}.Spare())
+	}
 	return allowed
 }
 

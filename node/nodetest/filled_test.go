@@ -47,7 +47,7 @@ func (n *Node) shardBytes() int64 { return n.Disk.bytesIn("/osteon/shards") }
 func (n *Node) shrink(percent int64) {
 	total := n.shardBytes() * 100 / percent
 	measure := func(string) vfs.DiskUsage {
-		used := min(total, n.shardBytes()+n.Disk.bytesIn("/osteon/journal"))
+		used := min(total, n.shardBytes()+n.Disk.bytesIn("/osteon/journal")+n.Disk.bytesIn("/osteon/cache"))
 		return vfs.DiskUsage{TotalBytes: uint64(total), UsedBytes: uint64(used), AvailBytes: uint64(total - used)}
 	}
 	n.Disk.measure.Store(&measure)

@@ -10,12 +10,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/place"
+	"osteon/erasure/room"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -295,6 +298,24 @@ func TestTheCacheGivesWayToImages(t *testing.T) {
 		s.scroll("b1", person("ann"), s.instances("b1", person("ann"), objects[0].study), 5)
 		if count, _ := reads.take(); count > 15 || s.cachedAt("b1") > 0 {
 			t.Errorf("without room, a study took %d reads and left %d bytes", count, s.cachedAt("b1"))
+		}
+	})
+}
+
+func TestTheCacheLeavesTheJournalItsRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const total, free = 10_000_000, 1_500_000
+		s := priorsRing(t, 1, 1<<30)
+		objects := s.prior(12, 133_000)
+		s.node("b1").Disk.measure.Store(new(func(string) vfs.DiskUsage {
+			left := uint64(max(0, free-s.cachedAt("b1")))
+			return vfs.DiskUsage{TotalBytes: total, UsedBytes: total - left, AvailBytes: left}
+		}))
+		s.scroll("b1", person("ann"), s.instances("b1", person("ann"), objects[0].study), 5)
+		synctest.Wait()
+		if spare := (room.Disk{Free: free - s.cachedAt("b1"), Total: total, IsFirst: true}).Spare(); spare < 0 {
+			t.Errorf("the cache has taken %d bytes of the journal's room", -spare)
 		}
 	})
 }
