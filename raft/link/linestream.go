@@ -385,7 +385,8 @@ func (s *lineStream) lastFrames() ([]byte, bool) {
 		return nil, true
 	}
 	var b []byte
-	if !s.recvOver { // before the end, behind which the peer may open the next stream
+	// Behind the end of the called side, the peer may open the next stream, and a stop would hit that.
+	if isPastEnd := s.ended && c.serve != nil; !s.recvOver && !isPastEnd {
 		b = append(appendLineHead(b, lineStop, 1), s.code)
 	}
 	switch {
