@@ -37,13 +37,13 @@ type soloRing struct {
 	index   uint64
 	down    bool
 	cut     bool          // goes down once an encode has begun
-	tried   int           // proposals while it was down
+	tried   int           // the collector's proposals while it was down
 	takes   time.Duration // a proposal, as one that other nodes have to answer
 	sealing func()        // called before something is applied while an encode is open; nil: nothing
 	calls   sync.Mutex
 }
 
-// refusals counts what was proposed while the ring was down.
+// refusals counts how often the collector tried to abort an encode while the ring was down.
 func (s *soloRing) refusals() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +65,9 @@ func (s *soloRing) apply(data []byte) (uint64, []byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.down {
-		s.tried++
+		if bytes.Contains(data, []byte("its sealer gave it up")) {
+			s.tried++
+		}
 		return 0, nil, errors.New("no quorum")
 	}
 	s.index = s.cat.Applied() + 1
