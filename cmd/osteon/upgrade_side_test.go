@@ -150,9 +150,8 @@ func (s *upgradeSide) storeImage(study int, pairs ...any) instance {
 	s.t.Helper()
 	in := s.image(study, pairs...)
 	s.ring.mustStore(s.at, in)
-	s.ring.eventually("the catalog has study "+in.study, func() bool {
-		return s.ring.awaitStudy(s.at, in.study).State != "spooled"
-	})
+	s.ring.awaitApplied(s.at) // a study's report also counts the images that wait in the journal
+	s.ring.awaitStudy(s.at, in.study)
 	return in
 }
 
