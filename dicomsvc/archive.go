@@ -85,6 +85,9 @@ type Config struct {
 	// GatherHeld is for when not all were: it returns once the catalog here has applied what the nodes that answer hold of a study, for whomever, or when
 	// that cannot be hoped for soon. It may be nil.
 	GatherHeld func(ctx context.Context, study string)
+	// StaysBehind reports whether this node still lacks instances of a study that other nodes know,
+	// after a short wait. isLate says that Gather has run out of time. It may be nil.
+	StaysBehind func(ctx context.Context, study string, isLate bool) bool
 	// Policy decides who may do what. The zero value allows everything to everybody.
 	Policy access.Policy
 	// Recorder keeps the audit records. If it is nil, each record is a line in the log Audit.
@@ -201,7 +204,8 @@ func Open(cfg Config) (*Archive, error) {
 	})
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,
-		Barrier: cfg.CatchUp, Gather: cfg.Gather, GatherHeld: cfg.GatherHeld, Tenure: cfg.Tenure, Following: cfg.Following,
+		Barrier: cfg.CatchUp, Gather: cfg.Gather, GatherHeld: cfg.GatherHeld, StaysBehind: cfg.StaysBehind,
+		Tenure: cfg.Tenure, Following: cfg.Following,
 		Survive: cfg.Survive, SurviveRules: cfg.SurviveRules, RingTime: cfg.RingTime, Now: cfg.Now, Jobs: cfg.Jobs, Issuer: cfg.Issuer,
 	})
 	a.backlog = backlog.New(backlog.Config{

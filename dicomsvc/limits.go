@@ -3,6 +3,7 @@ package dicomsvc
 import "time"
 
 const (
-	// StaleAfter is how long a node has not heard of the rest of the ring when its answers say so: an election takes a tenth of it.
+	// StaleAfter is how far a node is behind the ring when its answers say so. An election takes a
+	// tenth of that time.
 	StaleAfter = 10 * time.Second
 )

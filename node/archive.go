@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
@@ -44,7 +45,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 
 		Topology: m.Topology().Places, Settled: m.CaughtUp, Leads: m.Ring().IsLeader, RingTime: m.Clocks().Median,
 		CatchUp: m.CatchUpIfLed, Gather: m.Gatherer().Gather, GatherHeld: m.Gatherer().GatherHeld,
-		Tenure: m.Tenure(), Following: m.Following,
+		StaysBehind: n.staysBehind, Tenure: m.Tenure(), Following: m.Following,
 
 		Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention,
 		CommitFloor: func() place.Survive {
@@ -166,6 +167,16 @@ func (n *Node) siteTimezone(site place.SiteID) string {
 	return value
 }
 
+// staysBehind implements dicomsvc.Config.StaysBehind. If neither of two nodes has a leader, they
+// are on an island, which serves what it has.
+func (n *Node) staysBehind(ctx context.Context, study string, isLate bool) bool {
+	return n.member.Gatherer().StaysBehind(ctx, study, isLate, func(answer []byte) bool {
+		var other backlog.Sight
+		_, led := n.member.Ring().Leader()
+		return json.Unmarshal(answer, &other) == nil && (led || other.Led) && n.archive.Backlog().Lacks(ctx, study, other)
+	})
+}
+
 // answerFromArchive lets other nodes ask what this node's archive has acknowledged.
 func answerFromArchive(m *member.Member, a *dicomsvc.Archive) {
 	m.Handle(member.CallApplied, func(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
@@ -173,6 +184,14 @@ func answerFromArchive(m *member.Member, a *dicomsvc.Archive) {
 	})
 	m.Handle(member.CallHeld, func(ctx context.Context, from place.NodeID, req member.Request) ([]byte, error) {
 		return json.Marshal(a.Backlog().HeldApplied(ctx, req.Held, from))
+	})
+	m.Handle(member.CallSight, func(ctx context.Context, from place.NodeID, req member.Request) ([]byte, error) {
+		sight, err := a.Backlog().Sight(ctx, req.Sight, from)
+		if err != nil {
+			return nil, err
+		}
+		_, sight.Led = m.Ring().Leader()
+		return json.Marshal(sight)
 	})
 	m.Handle(member.CallRepair, func(context.Context, place.NodeID, member.Request) ([]byte, error) {
 		return json.Marshal(a.Repairer().Status())

@@ -384,6 +384,17 @@ func (s *pendingSet) isAboutToGo(v catalog.VersionID) bool {
 	return entry != nil && !entry.putOff
 }
 
+// isComing is isAboutToGo, and also true for a version that only waits for a second site.
+func (s *pendingSet) isComing(v catalog.VersionID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	entry := s.entries[v]
+	return entry != nil && (!entry.putOff || entry.awaitsSite())
+}
+
+// awaitsSite reports whether an entry was put off because no other site has taken a copy yet.
+func (e *pendingItem) awaitsSite() bool { return e.putOff && e.item != nil && e.item.Spooled }
+
 // ofStudyLocked returns what waits of a study.
 func (s *pendingSet) ofStudyLocked(uid string) *arrivals {
 	if study := s.byStudy[uid]; study != nil {
@@ -446,7 +457,7 @@ func (s *pendingSet) lastOffered(now time.Time, study string) <-chan struct{} {
 		among = s.ofStudyLocked(study)
 	}
 	for _, entry := range slices.Backward(among.list) {
-		if s.soonLocked(entry) && !now.Before(entry.due) {
+		if s.soonLocked(entry) && (!now.Before(entry.due) || study != "" && entry.awaitsSite()) {
 			return entry.awaited()
 		}
 	}

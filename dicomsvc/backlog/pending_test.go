@@ -235,3 +235,18 @@ func TestNobodyWaitsForABacklog(t *testing.T) {
 		}
 	}
 }
+
+// An instance that only waits for a second site will come soon. One that was put off for another
+// reason may never come, so no reader waits for it.
+func TestAReaderWaitsForAnInstanceThatAwaitsASite(t *testing.T) {
+	for _, spooled := range []bool{true, false} {
+		s, item, now := overflowingSet(t, 9), numberedItem(1), time.Now()
+		item.Spooled = spooled
+		s.add(item, now)
+		s.postpone(item.Instance.Version, now.Add(copyOutAgain))
+		isAwaited := s.lastOffered(now, item.Instance.StudyInstanceUID) != nil
+		if isComing := s.isComing(item.Instance.Version); isAwaited != spooled || isComing != spooled {
+			t.Errorf("spooled: %v, awaited: %v, coming: %v", spooled, isAwaited, isComing)
+		}
+	}
+}

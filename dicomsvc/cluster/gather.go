@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -23,27 +25,60 @@ func (v *View) Gather(ctx context.Context, p catalog.Principal, study string) bo
 // GatherWhole is Gather for a retrieval, whose client assumes that it gets the whole study. It also
 // waits for an election, and for instances whose receiver died just after acknowledging them.
 func (v *View) GatherWhole(ctx context.Context, p catalog.Principal, study string) bool {
+	before := v.cfg.Catalog.Applied()
+	v.gatherWhole(ctx, p, study)
+	return isClient(p) && v.cfg.Catalog.Applied() != before
+}
+
+// errBehind refuses a request about a study.
+var errBehind = fmt.Errorf("%w: the catalog lags, so this node lacks images of the study", status.ErrUnavailable)
+
+// AwaitWhole is GatherWhole with an error that wraps status.ErrUnavailable if this node would pass
+// off a part of one of the studies as the whole.
+func (v *View) AwaitWhole(ctx context.Context, p catalog.Principal, studies ...string) error {
+	only := ""
+	if len(studies) == 1 {
+		only = studies[0]
+	}
+	isLate := v.gatherWhole(ctx, p, only)
+	if isClient(p) && slices.ContainsFunc(studies, func(study string) bool { return v.staysBehind(ctx, study, isLate) }) {
+		return errBehind
+	}
+	return nil
+}
+
+func (v *View) staysBehind(ctx context.Context, study string, isLate bool) bool {
+	return v.cfg.StaysBehind != nil && v.cfg.StaysBehind(ctx, study, isLate)
+}
+
+// gatherWhole reports whether it ran out of time.
+func (v *View) gatherWhole(ctx context.Context, p catalog.Principal, study string) (isLate bool) {
 	if !isClient(p) {
 		return false
 	}
-	before := v.cfg.Catalog.Applied()
-	if !v.gatherAll(ctx, study, true) && study != "" && v.cfg.GatherHeld != nil {
+	all, isLate := v.gatherAll(ctx, study, true)
+	if !all && study != "" && v.cfg.GatherHeld != nil {
 		v.cfg.GatherHeld(ctx, study)
 	}
-	return v.cfg.Catalog.Applied() != before
+	return isLate
 }
 
 // PrepareDecision waits until the local catalog has all earlier decisions and, unless study is
 // empty, the instances of the study that other nodes have acknowledged. The person who decides may
-// have seen them at another node. The error wraps status.ErrUnavailable if there is no quorum.
+// have seen them at another node. The error wraps status.ErrUnavailable if there is no quorum, or
+// if the study has yet to reach the catalog.
 func (v *View) PrepareDecision(ctx context.Context, p catalog.Principal, study string) error {
 	waiting, cancel := context.WithTimeout(ctx, DecideTimeout)
 	defer cancel()
 	if err := v.AwaitCatchUp(waiting); err != nil {
 		return status.Undecided(err)
 	}
-	if study != "" && isClient(p) {
-		v.GatherAll(ctx, study)
+	if study == "" || !isClient(p) {
+		return nil
+	}
+	_, isLate := v.gatherAll(ctx, study, false)
+	if _, err := v.cfg.Catalog.Study(ctx, study); err != nil && v.staysBehind(ctx, study, isLate) {
+		return errBehind
 	}
 	return nil
 }
@@ -60,18 +95,20 @@ func isClient(p catalog.Principal) bool {
 	return p.Kind != catalog.PrincipalSystem && p.Kind != catalog.PrincipalNode
 }
 
-// gatherAll is Config.Gather within gatherMax.
-func (v *View) gatherAll(ctx context.Context, study string, hurried bool) (all bool) {
+// gatherAll is Config.Gather within gatherMax. It is late if this node or a live one is slow.
+func (v *View) gatherAll(ctx context.Context, study string, hurried bool) (all, isLate bool) {
 	if v.cfg.Gather == nil {
-		return true
+		return true, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, gatherMax)
 	defer cancel()
-	return v.cfg.Gather(ctx, study, hurried)
+	all = v.cfg.Gather(ctx, study, hurried)
+	return all, ctx.Err() != nil
 }
 
 // GatherAll is Gather for a caller that will change the study. It also waits for silent nodes, up
 // to gatherMax, and reports whether all nodes answered.
 func (v *View) GatherAll(ctx context.Context, study string) (all bool) {
-	return v.gatherAll(ctx, study, false)
+	all, _ = v.gatherAll(ctx, study, false)
+	return all
 }

@@ -33,6 +33,9 @@ type Config struct {
 	Gather func(ctx context.Context, study string, hurried bool) (all bool)
 	// GatherHeld also waits for the second copies that the nodes hold of a study. It may be nil.
 	GatherHeld func(ctx context.Context, study string)
+	// StaysBehind reports whether this node still lacks instances of a study that other nodes know,
+	// after a short wait. isLate says that Gather has run out of time. It may be nil.
+	StaysBehind func(ctx context.Context, study string, isLate bool) bool
 	// Survive returns the failure that new packs must survive. SurviveRules returns the exceptions
 	// for classes of studies, and may be nil.
 	Survive      func() place.Survive

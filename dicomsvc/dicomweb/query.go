@@ -171,7 +171,7 @@ func (q *searchQuery) match(names dicomsvc.NameMatching) {
 // stale says that answers may be old (design P7), "" when they are not.
 func (s *Server) stale() string {
 	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
-		return "This node has had no contact with the rest of the archive for " + strconv.Itoa(seconds) + " seconds or more. Results may lack recent changes at other nodes."
+		return "This node has been behind the rest of the archive for " + strconv.Itoa(seconds) + " seconds or more. Results may lack recent changes at other nodes."
 	}
 	return ""
 }

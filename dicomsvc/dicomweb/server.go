@@ -61,7 +61,7 @@ type Config struct {
 	// Names is what a search with fuzzymatching=true does about person names. 0: it matches them literally, and says so.
 	Names dicomsvc.NameMatching
 
-	// Behind tells for how long this node has not heard of the rest of the ring: from dicomsvc.StaleAfter on, searches and retrievals say so. Nil: never.
+	// Behind tells for how long this node has been behind the rest of the ring: from dicomsvc.StaleAfter on, searches and retrievals say so. Nil: never.
 	Behind func() time.Duration
 	// Codecs decode and encode frames for clients that do not take the stored ones.
 	Codecs pixel.Codecs

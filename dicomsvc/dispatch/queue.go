@@ -279,7 +279,9 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 		if err := q.Check(ctx, item); err != nil {
 			return study, err
 		}
-		q.cfg.Ring.GatherWhole(ctx, p, item.Study)
+		if err := q.cfg.Ring.AwaitWhole(ctx, p, item.Study); err != nil {
+			return study, err
+		}
 		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
 		defer cancel()
 		isLate = !q.seesBacklog && q.cfg.awaitOwn(soon, item.Study) != nil

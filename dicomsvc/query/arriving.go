@@ -221,7 +221,9 @@ func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, y
 		return nil
 	}
 	if len(studies) == 0 { // copied since the caller asked
-		s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study)
+		if err := s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...); err != nil {
+			return err
+		}
 	}
 	out := s.finder.handover(c, sel) // the stored attributes decide from here on
 	var failure error

@@ -95,11 +95,16 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 			}
 			named := len(sel.SOPInstanceUIDs) > 0
 			if !named { // all there are
-				s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study)
+				err = s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...)
 			}
-			err = s.finder.selected(ctx, c.Who, sel, visit)
-			if named && !found && err == nil && s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study) {
+			if err == nil {
 				err = s.finder.selected(ctx, c.Who, sel, visit)
+			}
+			if named && !found && err == nil {
+				behind := s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...)
+				if err = s.finder.selected(ctx, c.Who, sel, visit); !found {
+					err = cmp.Or(err, behind)
+				}
 			}
 			if offered && c.Instances == 0 {
 				c.Outcome = access.OutcomeNotSent

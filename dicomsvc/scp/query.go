@@ -327,7 +327,7 @@ func (s *Server) complete() dimse.Result {
 // stale is the Error Comment of answers that may lack what was stored elsewhere (design P7), "" when they do not: no status says that.
 func (s *Server) stale() string {
 	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
-		return fmt.Sprintf("may be incomplete: no contact with other nodes for %d s", seconds)
+		return fmt.Sprintf("may be incomplete: this node is %d s behind the others", seconds)
 	}
 	return ""
 }

@@ -66,7 +66,7 @@ type Config struct {
 	// OperationsMax is the asynchronous operations window agreed to in each direction of an association (PS3.7
 	// §D.3.3.3), 1 for none; 0: the default of package dimse.
 	OperationsMax int
-	// Behind tells for how long this node has not heard of the rest of the ring: from dicomsvc.StaleAfter on, the final responses of queries and
+	// Behind tells for how long this node has been behind the rest of the ring: from dicomsvc.StaleAfter on, the final responses of queries and
 	// retrievals say so. Nil: never.
 	Behind func() time.Duration
 	// Refusals takes whatever is refused or fails; nil: none is kept.

@@ -3,10 +3,12 @@ package member
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -21,6 +23,8 @@ const (
 	silenceKept = 3 * time.Second
 	// gatherHeldMax is for how long, since the leader was last heard, a retrieval waits for second copies: an election, and a partner's patience with the receiver.
 	gatherHeldMax = 5 * time.Second
+	// lackingMax is how long a retrieval waits for instances that another node has named.
+	lackingMax, lackingLook = 5 * time.Second, 200 * time.Millisecond
 )
 
 // A Gatherer waits until the local catalog has the instances that other nodes have acknowledged.
@@ -55,6 +59,35 @@ func (g *Gatherer) GatherHeld(ctx context.Context, study string) {
 	ctx, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
 	g.awaitAnswered(ctx, Request{Held: study}, func() bool { return true })
+}
+
+// StaysBehind asks the responsive nodes what they know of a study. It waits until lacks is false
+// for each answer, and reports whether it gave up. It asks only if Gather was late, or if this node
+// has been behind for longer than GatherHeld waits.
+func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, lacks func(answer []byte) bool) bool {
+	lags := g.m.Lag() >= gatherHeldMax
+	if !isLate && !lags {
+		return false
+	}
+	// A node with a leader is no island. If it lags, silence means that its line is full.
+	_, led := g.m.ring.Leader()
+	mustHear := lags && led && g.m.cat.Applied() < g.m.lag.elsewhere.Load() && !g.rests(ctx, study)
+	var answers [][]byte
+	asking, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
+	defer cancel()
+	g.askLive(asking, Request{Sight: study}, func() bool { return !mustHear }, func(answer []byte) { answers = append(answers, answer) })
+	if mustHear && asking.Err() != nil {
+		return true
+	}
+
+	waiting, cancel := context.WithTimeout(ctx, lackingMax)
+	defer cancel()
+	for slices.ContainsFunc(answers, lacks) {
+		if load.Pause(waiting, lackingLook) != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // Spread waits until every data node has applied all that the local catalog has now. It reports

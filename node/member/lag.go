@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,9 @@ type lag struct {
 	fresh  time.Time // everything committed by then is applied
 	mark   uint64    // the last committed index that was heard of at markAt
 	markAt time.Time
+	// elsewhere is the highest index that a live node has announced as applied. The library's commit
+	// index never exceeds the local log, so it hides a log that arrives too slowly.
+	elsewhere atomic.Uint64
 }
 
 const (
@@ -56,7 +60,7 @@ func (m *Member) Lag() time.Duration {
 }
 
 func (m *Member) lookLag() {
-	m.lag.look(m.env.Now(), m.cat.Applied(), m.ring.CommitIndex(), m.ring.LastContact())
+	m.lag.look(m.env.Now(), m.cat.Applied(), max(m.ring.CommitIndex(), m.lag.elsewhere.Load()), m.ring.LastContact())
 }
 
 // lagLoop keeps the lag up to date.

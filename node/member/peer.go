@@ -60,6 +60,8 @@ type Request struct {
 	Applied *string `json:"applied,omitempty"`
 	// Held asks the same for all that the node has of this study and the sender has not, second copies too.
 	Held string `json:"held,omitempty"`
+	// Sight asks what the node knows of this study now; the answer is a backlog.Sight.
+	Sight string `json:"sight,omitempty"`
 	// Repair asks for its dicomsvc.RepairStatus.
 	Repair bool `json:"repair,omitempty"`
 	// Leave asks which AEs call the node. If it is true, a drained node also empties its journal.
@@ -213,6 +215,7 @@ const (
 	CallCondition
 	CallLine
 	CallDistance
+	CallSight
 	callCount
 )
 
@@ -222,6 +225,8 @@ func (r Request) call() Call {
 		return CallApplied
 	case r.Held != "":
 		return CallHeld
+	case r.Sight != "":
+		return CallSight
 	case r.Refusals != nil:
 		return CallRefusals
 	case r.Findings:

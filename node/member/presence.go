@@ -90,6 +90,8 @@ func (p *Presence) Run(ctx context.Context) {
 			continue
 		}
 		p.m.jobs.Report(ctx, "update gossip", p.gossip.Update(p.announcement()))
+		_, most := p.applied()
+		p.m.lag.elsewhere.Store(most)
 	}
 }
 
@@ -141,18 +143,24 @@ func (p *Presence) freeBytesOn(id place.NodeID, disk place.DiskID) int64 {
 
 // LeastApplied returns the highest log index that every live node has reported as applied.
 func (p *Presence) LeastApplied() uint64 {
-	least := p.m.cat.Applied()
 	if p.gossip == nil {
 		return 0
 	}
+	least, _ := p.applied()
+	return least
+}
+
+// applied returns the range of the log indexes that the live nodes have reported as applied.
+func (p *Presence) applied() (least, most uint64) {
+	least = p.m.cat.Applied()
 	said := map[place.NodeID]uint64{}
 	for _, m := range p.gossip.Members() {
 		said[m.Node] = m.Applied
 	}
 	for _, m := range p.m.topo.Placed() {
 		if m.Live && m.ID != p.m.id.Node {
-			least = min(least, said[m.ID])
+			least, most = min(least, said[m.ID]), max(most, said[m.ID])
 		}
 	}
-	return least
+	return least, most
 }

@@ -1,0 +1,70 @@
+package backlog
+
+import (
+	"context"
+	"slices"
+
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// markBytes is how much of a version's ID stands for it in a Sight, which must pass a thin line.
+const markBytes = 4
+
+// A Sight is what a node knows of a study. It travels between nodes.
+type Sight struct {
+	// Marks has the beginning of each version's ID in the node's catalog, at the log index Applied.
+	Marks   []byte `json:"marks"`
+	Applied uint64 `json:"applied"`
+	// Waiting is the newest version that is on its way into that catalog.
+	Waiting *catalog.VersionID `json:"waiting,omitempty"`
+	// Led is set by the node if it has a leader.
+	Led bool `json:"led"`
+}
+
+// Sight returns at once what this node knows of a study and asker may not.
+func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID) (sight Sight, _ error) {
+	for _, v := range slices.Backward(q.pending.beyond(study, asker)) {
+		if q.pending.isComing(v) {
+			sight.Waiting = &v
+			break
+		}
+	}
+	for l, err := range q.catalog.Versions(ctx, study, "") {
+		if err != nil {
+			return sight, err
+		}
+		sight.Marks = append(sight.Marks, l.Instance.Version[:markBytes]...)
+	}
+	sight.Applied = q.catalog.Applied()
+	return sight, nil
+}
+
+// Lacks reports whether another node's Sight has instances that this node cannot list yet.
+func (q *Queue) Lacks(ctx context.Context, study string, other Sight) bool {
+	if v := other.Waiting; v != nil && !q.pending.has(*v) {
+		has, _, _ := q.catalog.Has(ctx, *v) // an error counts as lacking
+		if deleted, _ := q.catalog.DeletedAt(ctx, *v); !has && deleted.IsZero() {
+			return true
+		}
+	}
+	if other.Applied <= q.catalog.Applied() {
+		return false
+	}
+	r, done, err := q.ReaderOf(ctx, Subject{Studies: []string{study}})
+	if err != nil {
+		return true
+	}
+	defer done()
+	lacking := map[string]bool{}
+	for mark := range slices.Chunk(other.Marks, markBytes) {
+		lacking[string(mark)] = true
+	}
+	for l, err := range r.Versions(ctx, study, "") {
+		if err != nil {
+			return true
+		}
+		delete(lacking, string(l.Instance.Version[:markBytes]))
+	}
+	return len(lacking) > 0
+}

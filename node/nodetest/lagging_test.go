@@ -1,0 +1,108 @@
+package nodetest
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
+)
+
+// grow stores so many more images in a study. Those of a1 are too large for a thin line, so b1
+// takes their second copies.
+func (s *scenario) grow(at, study string, count int) {
+	bytes := map[string]int{"a1": 200_000, "c1": 16}[at]
+	for range count {
+		s.load.next++
+		sure(putObject(s.Context(), s.node(at).Node(), s.noiseIn(study, fmt.Sprintf("%s.1.%d", study, s.load.next), bytes)))
+	}
+}
+
+// listed returns how many images a retrieval of a study gets.
+func (s *scenario) listed(at, study string) (count int, _ error) {
+	for _, err := range s.node(at).Node().Archive().Instances(s.Context(), person("ann"), query.Selection{StudyInstanceUIDs: []string{study}}) {
+		if err != nil {
+			return count, err
+		}
+		count++
+	}
+	return count, nil
+}
+
+// The line to c1 carries the leader's heartbeats, but not the log as fast as it grows.
+func TestALaggingNodeServesNoPartOfAStudyAsTheWhole(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 1, 1<<30)
+		const old, growing, own, unknown, shared = "2.25.81", "2.25.82", "2.25.83", "2.25.84", "2.25.85"
+		s.ring.Net.Change(Everywhere, "c", func(p *Path) { p.Delay = 30 * time.Millisecond })
+		s.grow("a1", old, 2)
+		s.grow("a1", growing, 2)
+		time.Sleep(10 * time.Second)
+		s.ring.Net.Change(Everywhere, "c", func(p *Path) { p.Bandwidth = 30_000 })
+		noise := make([]byte, 16<<10)
+		for i := range 400 { // over three minutes of the line
+			sure(rand.Read(noise))
+			s.set(fmt.Sprint("filler.", i), string(noise))
+		}
+		time.Sleep(30 * time.Second)
+		s.grow("a1", shared, 2)
+		s.grow("c1", shared, 3)
+		s.grow("a1", growing, 3)
+		s.grow("a1", unknown, 1)
+		s.grow("c1", own, 2)
+
+		for _, study := range []string{growing, unknown, shared} {
+			if count, err := s.listed("c1", study); !errors.Is(err, status.ErrUnavailable) {
+				t.Errorf("study %s: %d images, %v; want a refusal", study, count, err)
+			}
+		}
+		for _, study := range []string{old, own} {
+			count, err := s.listed("c1", study)
+			for try := 0; study == own && errors.Is(err, status.ErrUnavailable) && try < 5; try++ {
+				count, err = s.listed("c1", study) // the full line has dropped the others' answers
+			}
+			if count != 2 || err != nil {
+				t.Errorf("study %s: %d images, %v; want both, because the node lacks none", study, count, err)
+			}
+		}
+		lag := s.node("c1").Node().Member().Lag
+		if lag() < dicomsvc.StaleAfter {
+			t.Errorf("the node believes that it is %s behind, so its answers have no warning", lag())
+		}
+
+		s.ring.Net.Change(Everywhere, "c", func(p *Path) { p.Bandwidth = 0 })
+		s.ring.Await("c1 has caught up", func() bool { return lag() < dicomsvc.StaleAfter })
+		if count, err := s.listed("c1", growing); count != 5 || err != nil {
+			t.Errorf("afterwards: %d images, %v; want 5", count, err)
+		}
+	})
+}
+
+// Site c took a study while it was cut off, and now copies it to another site over a thin line.
+func TestAStudyOnItsWayFromAnIslandIsNotCalledUnknown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		s.ring.Net.Split("c1", "c2")
+		time.Sleep(time.Minute)
+		o := s.noise(2_000_000)
+		if !s.put("c1", o).Spooled {
+			t.Fatal("the image was not spooled")
+		}
+		s.ring.Net.Heal()
+		s.ring.Net.Change("c", Everywhere, func(p *Path) { p.Delay, p.Bandwidth = 12*time.Millisecond, 150_000 })
+		time.Sleep(2 * time.Second)
+
+		err := s.node("a1").Node().Archive().Delete(s.Context(), personPrincipal, curate.Removal{Study: o.study}, "test", true)
+		if err != nil && !errors.Is(err, status.ErrUnavailable) {
+			t.Errorf("%v; want the deletion, or the advice to try again", err)
+		}
+	})
+}
