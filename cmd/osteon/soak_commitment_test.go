@@ -93,8 +93,8 @@ func (s *soak) judgeReport(ctx context.Context, n *testNode, result *dimse.Commi
 	if len(result.Failed) > 0 {
 		// The ring waits only 30 seconds for unknown instances, and an island may need longer to hand them over.
 		isOther := func(f dimse.FailedReference) bool { return f.Reason != dimse.ReasonNoSuchInstance }
-		if s.history.hasIsland(study.date) && !slices.ContainsFunc(result.Failed, isOther) {
-			s.logf("after an island, the ring did not know %d images of study %d", len(result.Failed), study.number)
+		if (s.history.hasIsland(study.date) || s.history.hasNarrowLine(study.date)) && !slices.ContainsFunc(result.Failed, isOther) {
+			s.logf("after an island or a narrow line, the ring did not know %d images of study %d", len(result.Failed), study.number)
 			study.refused.Store(true)
 			return nil
 		}

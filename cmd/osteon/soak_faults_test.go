@@ -4,10 +4,13 @@ package main
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -38,6 +41,7 @@ const (
 	soakNoRoom                       // stores, messages and other requests that write
 	soakIsland                       // retrievals and deletions
 	soakOldArchive                   // reads of studies that are not copied yet
+	soakNarrow                       // reads that are slow, or that say that the catalog lags
 )
 
 // A soakKind is a kind of fault.
@@ -63,7 +67,9 @@ type soakKind struct {
 }
 
 // isSteady reports whether all nodes go on working together.
-func (k soakKind) isSteady() bool { return k.effect == soakNothing || k.effect == soakOldArchive }
+func (k soakKind) isSteady() bool {
+	return k.effect == soakNothing || k.effect == soakOldArchive || k.effect == soakNarrow
+}
 
 const soakSiteLost = "site lost"
 
@@ -132,7 +138,8 @@ var soakKinds = []soakKind{
 		h.must(s.t, wall, "nft", "-f", "-")
 		return func() { h.must(s.t, "delete table inet wall\n", "nft", "-f", "-") }
 	}},
-	{name: "narrow line", site: true, lasts: 2 * time.Minute, begin: func(s *soak, hit []*testNode) func() {
+	// The load's entries in the Raft log need more than this line carries.
+	{name: "narrow line", site: true, effect: soakNarrow, lasts: 2 * time.Minute, follows: "^jobs/add", begin: func(s *soak, hit []*testNode) func() {
 		s.setLines(soakLineNarrow, hit[0].Site)
 		return func() { s.setLines(soakLine, hit[0].Site) }
 	}},
@@ -358,6 +365,19 @@ func (h *soakHistory) lacksOldArchive(since time.Time) bool {
 
 func (h *soakHistory) hits(n *testNode, since time.Time, effects ...soakEffect) bool {
 	return h.has(since, func(f *soakFault) bool { return slices.Contains(effects, f.effect) && slices.Contains(f.hit, n) })
+}
+
+// lags reports whether a narrow line explains a slow or refused read, or a study that a search
+// lacks. It never explains a part of a study that passes for the whole.
+func (h *soakHistory) lags(n *testNode, since time.Time, err error) bool {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return h.hits(n, since, soakNarrow)
+	}
+	return err != nil && h.hasNarrowLine(since) && (errors.Is(err, errUnlisted) || strings.Contains(err.Error(), "the catalog lags"))
+}
+
+func (h *soakHistory) hasNarrowLine(since time.Time) bool {
+	return h.has(since, func(f *soakFault) bool { return f.effect == soakNarrow })
 }
 
 // isDown reports whether a query may fail at a node.

@@ -280,7 +280,9 @@ func (s *soak) deleteStudy(n *testNode, study *soakStudy) error {
 	ctx, cancel := context.WithTimeout(context.Background(), soakPatience)
 	defer cancel()
 	err := n.admin().Delete(ctx, study.uid(), admin.RemovalRequest{Reason: "a test image", Force: true})
-	if err != nil && !errors.Is(err, config.ErrNotFound) {
+	isUnknown := errors.Is(err, config.ErrNotFound)
+	if err != nil && (!isUnknown || !study.mayBeDeleted) {
+		study.mayBeDeleted = study.mayBeDeleted || !isUnknown
 		return err
 	}
 	study.deleted.Store(true)
@@ -296,7 +298,7 @@ func (s *soak) bulkReader(rng *rand.Rand) {
 		}
 		n, began := s.nodes[rng.IntN(len(s.nodes))], time.Now()
 		err := s.getSeries(n, study)
-		s.judge("bulk read", n, began, s.history.isolates(n, began), err)
+		s.judge("bulk read", n, began, s.history.isolates(n, began) || s.history.lags(n, began, err), err)
 	}
 }
 

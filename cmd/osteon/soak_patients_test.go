@@ -61,6 +61,7 @@ type soakStudy struct {
 	acked            atomic.Int64 // the first images
 	merged, reported atomic.Bool  // a node has acknowledged the message
 	deleted          atomic.Bool
+	mayBeDeleted     bool // an attempt has failed, and may have had an effect
 	ended            time.Time
 
 	// requests counts the requests for Storage Commitment, and asked is set once a node has accepted one.

@@ -198,6 +198,9 @@ var soakUses = [3]struct {
 	{"go_goroutines", 0.1, 48},
 }
 
+// soakRSSMax is what a node may have resident, with full caches and the backlog of an island.
+const soakRSSMax = 512 << 20
+
 // watchUse samples every node that is not down.
 func (s *soak) watchUse() {
 	tooLarge, isEarly := map[*testNode]bool{}, true
@@ -219,7 +222,7 @@ func (s *soak) watchUse() {
 			if slices.Contains(use[:], 0) {
 				continue
 			}
-			if use[0] > nodeRSSMax && !tooLarge[n] {
+			if use[0] > soakRSSMax && !tooLarge[n] {
 				tooLarge[n] = true
 				s.fail("too much memory", "%s has %.0f MiB resident", n.ID, use[0]/(1<<20))
 				s.keepHeap(n, "soak too large")
@@ -276,7 +279,7 @@ func (s *soak) checkGrowth() {
 			median := func(some []float64) float64 { return slices.Sorted(slices.Values(some))[len(some)/2] }
 			before, after := median(samples[quarter:2*quarter]), median(samples[len(samples)-quarter:])
 			s.logf("%s of %s: %.0f in the second quarter, %.0f in the last", u.metric, n.ID, before, after)
-			stillFills := i == 0 && *soakTime < soakWarm // nodeRSSMax bounds it all the same
+			stillFills := i == 0 && *soakTime < soakWarm // soakRSSMax bounds it all the same
 			if !stillFills && after > before*(1+u.part)+u.more {
 				s.fail("growth", "%s of %s grew from %.0f to %.0f", u.metric, n.ID, before, after)
 			}

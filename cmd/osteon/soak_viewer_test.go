@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -37,7 +38,7 @@ func (s *soak) viewer(rng *rand.Rand) {
 			excused = s.history.isolates(n, began) || study.old && s.history.troubles(n, began) // the node may have to store it
 		}
 		cancel()
-		s.judge(kind, n, began, excused || study.old && s.history.lacksOldArchive(began), err)
+		s.judge(kind, n, began, excused || s.history.lags(n, began, err) || study.old && s.history.lacksOldArchive(began), err)
 	}
 }
 
@@ -113,6 +114,8 @@ func (s *soak) search(ctx context.Context, n *testNode, query string) (matches [
 	return nil, fmt.Errorf("QIDO-RS: %s", response.Status)
 }
 
+var errUnlisted = errors.New("not listed")
+
 // listStudies searches by the ID of a study's patient. It wants the study, and no stranger's.
 func (s *soak) listStudies(ctx context.Context, n *testNode, wanted *soakStudy, final bool) error {
 	id, issuer := wanted.sentID, wanted.person.issuer
@@ -135,7 +138,7 @@ func (s *soak) listStudies(ctx context.Context, n *testNode, wanted *soakStudy, 
 		found = found || study == wanted
 	}
 	if !found {
-		return fmt.Errorf("a search for %s of %s lacks study %d", id, issuer, wanted.number)
+		return fmt.Errorf("%w: a search for %s of %s lacks study %d", errUnlisted, id, issuer, wanted.number)
 	}
 	return nil
 }
