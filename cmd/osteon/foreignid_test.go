@@ -58,7 +58,12 @@ func TestAForeignIDHoldsDuringAMigration(t *testing.T) {
 		return len(got) == len(files)+2
 	})
 	wantIDsToAgree(t, c, append(files, awaited))
-	if out := c.run("migrate", "status", "OLD", "--json").out; !strings.Contains(out, `"waiting": 1,`) {
+	var out string
+	(&testRing{t: t}).eventually("the fetched study is counted", func() bool { // the retrieval does not wait for that
+		out = c.run("migrate", "status", "OLD", "--json").out
+		return !strings.Contains(out, `"waiting": 2,`)
+	})
+	if !strings.Contains(out, `"waiting": 1,`) {
 		t.Errorf("a retrieval has fetched a stranger's study: %s", out)
 	}
 }
