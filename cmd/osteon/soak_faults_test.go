@@ -109,7 +109,7 @@ var soakKinds = []soakKind{
 		return thaw
 	}},
 	{
-		name: "full disk", effect: soakNoRoom, lasts: soakLasting, alert: "^(shard )?space@", follows: "^key escrow|^jobs/back up",
+		name: "full disk", effect: soakNoRoom, lasts: soakLasting, alert: "^(shard )?space@", follows: "^key escrow|^jobs/(back up|try a restore)",
 		begin: func(s *soak, hit []*testNode) func() {
 			soakFill(s, hit)
 			return func() {

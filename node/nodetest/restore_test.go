@@ -240,6 +240,24 @@ func TestReturnToAnEarlierTime(t *testing.T) {
 	})
 }
 
+// The disk is full when the first proof is due, and has room again some minutes later.
+func TestAProofWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 394, 1, 1, sealByHand)
+		a := s.node("a1")
+		a.BeginBackups()
+		s.sealOne(3901)
+		time.Sleep(5 * time.Minute)
+		a.Disk.SetFree(1, 0)
+		time.Sleep(7 * time.Minute)
+		s.awaitConcern("jobs", health.HealthWarn, `"try a restore" has been failing`)
+		a.Disk.SetFree(1<<39, 0)
+		time.Sleep(5 * time.Minute)
+		s.awaitConcern("restore proof", health.HealthGood, "was proved")
+	})
+}
+
 func TestProofAndRestoreFromTheOffRingCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -74,6 +74,9 @@ func (s *Service) proveIfDue(ctx context.Context) error {
 	if !s.m.CaughtUp() || s.provable(ctx) != nil || s.env.Now().Sub(last.At).Abs() < every {
 		return nil
 	}
+	if err := s.cfg.Room(); err != nil { // the job retries within minutes; a failed trial would stand for hours
+		return err
+	}
 	nodes := len(s.m.Topology().Placed()) // they share the sample
 	_, err = s.prove(ctx, s.m.System(), (s.cfg.Drill.Studies+nodes-1)/nodes, []place.Node{{ID: s.m.Self().Node, Live: true}})
 	return err
