@@ -20,11 +20,15 @@ import (
 
 // viewer looks up a patient, and opens one of her studies. Some are still in the old archive.
 func (s *soak) viewer(rng *rand.Rand) {
-	old := s.patients.oldStudies()
+	old, isListed := s.patients.oldStudies(), false
 	for s.pause(time.Second) {
 		study, kind := s.patients.pick(&s.patients.readable), "view"
-		if rng.IntN(20) == 0 && time.Since(s.began) > time.Minute { // the migration has its list by then
-			study, kind = old[rng.IntN(len(old))], "view of an old study"
+		if rng.IntN(20) == 0 {
+			if isListed {
+				study, kind = old[rng.IntN(len(old))], "view of an old study"
+			} else {
+				isListed = s.hasListedOldArchive()
+			}
 		}
 		if study == nil {
 			continue
@@ -40,6 +44,15 @@ func (s *soak) viewer(rng *rand.Rand) {
 		cancel()
 		s.judge(kind, n, began, excused || s.history.lags(n, began, err) || study.old && s.history.lacksOldArchive(began), err)
 	}
+}
+
+// hasListedOldArchive reports whether the migration's status shows "last listed". The guide tells the
+// admin to wait for that before viewers use the ring.
+func (s *soak) hasListedOldArchive() bool {
+	ctx, cancel := context.WithTimeout(s.ctx, soakPatience)
+	defer cancel()
+	list, err := s.nodes[0].admin().Migrations(ctx)
+	return err == nil && len(list) == 1 && !list[0].Listed.IsZero()
 }
 
 func (s *soak) readStudy(ctx context.Context, n *testNode, study *soakStudy, final bool) error {
