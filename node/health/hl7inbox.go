@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"osteon/dicomsvc"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/raft/catalog"
 )
@@ -44,9 +45,10 @@ func (rep *Reporter) inboxMetrics(counter, gauge func(name, help string, value f
 	})
 }
 
-// inboxConcerns reports received HL7 messages that are stuck.
+// inboxConcerns reports received HL7 messages that are stuck. A node that is behind cannot tell,
+// because its catalog still lists messages that the ring has applied.
 func (rep *Reporter) inboxConcerns(ctx context.Context) []Finding {
-	if rep.cfg.HL7Inbox == nil {
+	if rep.cfg.HL7Inbox == nil || rep.member.Lag() >= dicomsvc.StaleAfter {
 		return nil
 	}
 	wait, err := rep.hl7Wait(ctx)

@@ -278,6 +278,7 @@ func TestLog(t *testing.T) {
 		c.send(message("7", "P1"), "AA")
 		time.Sleep(time.Second)
 		w.ring.Node("a1").Clock.Set(10 * time.Minute)
+		time.Sleep(5 * time.Second) // until the node sees that it has missed nothing in those minutes
 		if found := fmt.Sprint(w.ring.Node("a1").Node().Health().Doctor(w.Context())); !strings.Contains(found, "HL7 message has waited 10m") {
 			w.Errorf("the doctor does not report the waiting message: %s", found)
 		}
@@ -366,6 +367,24 @@ func TestMessageWithoutEffectIsLoggedAsIgnored(t *testing.T) {
 		w.await("a1", "1", inbox.Ignored)
 		if got := w.log("a1", inbox.Filter{State: inbox.Applied}); len(got) > 0 {
 			w.Errorf("listed as applied: %+v", got)
+		}
+	})
+}
+
+// The catalog of a node that is behind still lists a message that the ring has applied long ago.
+func TestANodeThatIsBehindCallsNoMessageStuck(t *testing.T) {
+	inWorld(t, threeSites, func(w *world) {
+		w.setOutcome(func(inbox.Received) error { return status.ErrUnavailable })
+		w.connect("a1").send(message("1", "P1"), "AA")
+		time.Sleep(5 * time.Second)
+		w.ring.Net.Isolate("c1")
+		w.setOutcome(nil)
+		time.Sleep(6 * time.Minute)
+		if oldest, err := w.inbox("a1").OldestWaiting(w.Context()); err != nil || !oldest.IsZero() {
+			w.Fatalf("the ring has not applied the message: %v", err)
+		}
+		if found := fmt.Sprint(w.ring.Node("c1").Node().Health().Doctor(w.Context())); strings.Contains(found, "HL7 message has waited") {
+			w.Errorf("the doctor reports the message: %s", found)
 		}
 	})
 }
