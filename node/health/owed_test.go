@@ -25,6 +25,7 @@ func owedStays(t *testing.T) {
 	if err := n.Member().Do(t.Context(), n.Member().System(), catalog.PutSetting{Key: "owed/VNA/7/1.2.3", Value: []byte(notDue)}); err != nil {
 		t.Fatal(err)
 	}
+	synctest.Wait() // the node moves the record into its queue, and a count meanwhile can see it in both places
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	if count, _, err := n.Health().Owed(over); err == nil {
