@@ -84,7 +84,7 @@ func (v *draftView) reader(ctx context.Context, about Subject) (*catalog.Reader,
 	r, err := v.extended(ctx, false)
 	switch most := v.pending.exactLimit(); {
 	case r != nil || err != nil:
-	case len(about.Studies)+len(about.Instances) > 0:
+	case about.isNamed():
 		r, err = v.ofSubject(ctx, about, most)
 	case !about.Outline && v.pending.size() > most:
 		r, err = v.extended(ctx, true)

@@ -32,6 +32,10 @@ const (
 	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay.
 	// The rest wait on disk; see overflow.
 	pendingItemsMax = 16384
+	// Beyond overlayItemsMax waiting items, a read of a subject goes through its own items only. It
+	// shares the overlay again once the catalog has not moved for standsStillAfter.
+	overlayItemsMax  = 2 * OfferItemsMax
+	standsStillAfter = 10 * time.Second
 	// One offer takes up to messagesAtOnce messages, and no more once it has offerMessageBytes. It gets
 	// offerTimePerMiB beyond offerTimeout, so that a large message passes a slow line.
 	messagesAtOnce    = 256
@@ -49,8 +53,11 @@ const (
 	mendCompareEvery = 30 * time.Minute
 	// mendItemsMax bounds the missing records of one comparison; the next finds the others.
 	mendItemsMax = 4096
-	// copyOutAtOnce is how many spooled instances are copied to another site at a time.
+	// copyOutAtOnce is how many large spooled instances are copied to another site at a time. Small
+	// ones wait for the round trip and not for the line, so four of copyOutSmall count as one.
 	copyOutAtOnce = 8
+	copyOutSmall  = 64 << 10
+	copyOutLarge  = 4 * copyOutSmall
 	// copyOutMax bounds how long other offers wait for that, copyOutAgain is when it is tried again after nobody took anything, and copyOutPatience how long
 	// after the ring could not be reached what is spooled waits for another site.
 	copyOutMax      = 20 * time.Second

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -315,26 +315,30 @@ func (q *Queue) copySpooled(ctx context.Context, items []catalog.AddItem) {
 	ctx, cancel := context.WithTimeout(ctx, copyOutMax)
 	defer cancel()
 	var copied atomic.Int64
-	var copies errgroup.Group
-	copies.SetLimit(copyOutAtOnce)
+	var copies sync.WaitGroup
+	room := semaphore.NewWeighted(copyOutAtOnce * copyOutLarge)
 	for i := range items {
 		item := &items[i]
 		if !item.Spooled {
 			continue
 		}
-		copies.Go(func() error { // copySpooled waits for it
+		weight := min(max(item.Size, copyOutSmall), copyOutLarge)
+		if room.Acquire(ctx, weight) != nil {
+			break // the rest stays spooled
+		}
+		copies.Go(func() { // copySpooled waits for it
+			defer room.Release(weight)
 			holder, err := q.store.CopyOut(ctx, []byte(item.Instance.StudyInstanceUID), journal.Key(item.Instance.Version))
 			if err != nil {
-				return nil // it stays spooled
+				return // it stays spooled
 			}
 			copied.Add(1)
 			item.Holders = union(item.Holders, []place.NodeID{holder})
 			item.Spooled = q.onOneSite(item.Holders)
 			q.pending.add(*item, q.cfg.Now()) // another offer does not copy it again
-			return nil
 		})
 	}
-	_ = copies.Wait() // none fails
+	copies.Wait()
 	if copied.Load() == 0 {
 		q.copyOutAt = q.cfg.Now().Add(copyOutAgain)
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"iter"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -13,6 +15,8 @@ import (
 // overlayCache keeps one reader that sees the applied catalog and, as if applied, what waits in the
 // pending set. It is rebuilt when a reader comes that may know of more. While the pending set overflows, draftView takes its place.
 type overlayCache struct {
+	moved atomic.Pointer[logMark] // outside mu, which a rebuild holds
+
 	mu sync.Mutex
 
 	current *overlay
@@ -100,13 +104,38 @@ func (q *Queue) SnapshotOf(ctx context.Context, about Subject) (r *catalog.Reade
 
 // ReaderFor is ReaderOf for a search, which may look beyond its subject or have none.
 func (q *Queue) ReaderFor(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
-	if !q.pending.overflows() {
+	if q.pending.overflows() {
+		r, err = q.drafts.reader(ctx, about)
+	} else if about.isNamed() && q.isDraining() {
+		r, err = q.drafts.ofSubject(ctx, about, q.pending.exactLimit())
+	}
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case r == nil:
 		return q.Reader()
 	}
-	if r, err = q.drafts.reader(ctx, about); err != nil {
-		return nil, nil, err
-	}
 	return r, func() { r.Close() }, nil
+}
+
+// A logMark says when a read first saw the catalog at an index of the log.
+type logMark struct {
+	applied uint64
+	at      time.Time
+}
+
+// isDraining reports whether many items wait while the catalog moves. An overlay of them all would
+// take seconds to make, and be outdated at once.
+func (q *Queue) isDraining() bool {
+	if q.pending.size() <= overlayItemsMax {
+		return false
+	}
+	now := logMark{q.catalog.Applied(), q.cfg.Now()}
+	if last := q.overlay.moved.Load(); last != nil && last.applied == now.applied {
+		return now.at.Sub(last.at).Abs() < standsStillAfter
+	}
+	q.overlay.moved.Store(&now)
+	return true
 }
 
 // rebuildOverlay makes an overlay of the present; overlay.mu is held, so that all who came meanwhile share

@@ -22,6 +22,9 @@ func AboutStudy(uid string) Subject { return Subject{Studies: []string{uid}} }
 // OutlineOf returns the subject of a read that needs only a study's existence and its patient.
 func OutlineOf(uid string) Subject { return Subject{Studies: []string{uid}, Outline: true} }
 
+// isNamed reports whether the subject lists any study or instance.
+func (s Subject) isNamed() bool { return len(s.Studies)+len(s.Instances) > 0 }
+
 // concerns reports whether anything waits of a subject.
 func (s *pendingSet) concerns(about Subject) bool {
 	s.mu.Lock()

@@ -204,3 +204,35 @@ func TestAReadOfOneInstanceKnowsTheMoveQuestionThatAWaitingOneOpens(t *testing.T
 		}
 	}
 }
+
+// A rebuild of the overlay takes seconds after an island, and each entry of the log outdates it.
+func TestAReadOfOneStudyDoesNotGoThroughABacklogThatDrains(t *testing.T) {
+	q, now := newReadQueue(t, "6", pendingItemsMax), time.Now()
+	q.cfg.Now = func() time.Time { return now }
+	var items []catalog.AddItem
+	for n := range 2000 {
+		item := numberedItem(n)
+		item.Version[2], item.SOPInstanceUID = byte(n>>8), fmt.Sprint(n)
+		item.StudyInstanceUID, item.SeriesInstanceUID = fmt.Sprint(n/10), fmt.Sprint(n/10)
+		items = append(items, item)
+		q.pending.add(item, time.Time{})
+	}
+	readsAll := func() bool {
+		r := q.read(AboutStudy("0"))
+		study, err := r.Study(t.Context(), "0")
+		if q.check(err); study.Instances != 10 {
+			t.Errorf("the study shows %d of 10 instances", study.Instances)
+		}
+		_, err = r.Study(t.Context(), "199")
+		return err == nil
+	}
+	for n := range 3 {
+		q.apply(catalog.Add{Items: items[n : n+1]})
+		if now = now.Add(time.Minute); readsAll() {
+			t.Errorf("read %d went through the whole backlog", n)
+		}
+	}
+	if now = now.Add(time.Minute); !readsAll() {
+		t.Error("the catalog stands still, as on an island, but the reads share no overlay")
+	}
+}
