@@ -34,11 +34,13 @@ func (v *View) GatherWhole(ctx context.Context, p catalog.Principal, study strin
 var errBehind = fmt.Errorf("%w: the catalog lags, so this node lacks images of the study", status.ErrUnavailable)
 
 // AwaitWhole is GatherWhole with an error that wraps status.ErrUnavailable if this node would pass
-// off a part of one of the studies as the whole.
+// off a part of one of the studies as the whole. Without studies, any study may be meant.
 func (v *View) AwaitWhole(ctx context.Context, p catalog.Principal, studies ...string) error {
 	only := ""
 	if len(studies) == 1 {
 		only = studies[0]
+	} else if len(studies) == 0 {
+		studies = []string{""}
 	}
 	isLate := v.gatherWhole(ctx, p, only)
 	if isClient(p) && slices.ContainsFunc(studies, func(study string) bool { return v.staysBehind(ctx, study, isLate) }) {

@@ -79,7 +79,8 @@ func (s *Service) fetch(ctx context.Context, p catalog.Principal, studies []awai
 		} else if err != nil {
 			failure = ErrIncomplete
 		}
-		s.cfg.Ring.GatherWhole(ctx, p, a.UID) // another node may have received the instances
+		// Another node may have received the instances.
+		failure = cmp.Or(s.cfg.Ring.AwaitWhole(ctx, p, a.UID), failure)
 	}
 	return failure
 }

@@ -63,15 +63,16 @@ func (g *Gatherer) GatherHeld(ctx context.Context, study string) {
 
 // StaysBehind asks the responsive nodes what they know of a study. It waits until lacks is false
 // for each answer, and reports whether it gave up. It asks only if Gather was late, or if this node
-// has been behind for longer than GatherHeld waits.
+// has been behind for longer than GatherHeld waits. An empty study means any study: nobody can be
+// asked about that, so the node must catch up.
 func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, lacks func(answer []byte) bool) bool {
-	lags := g.m.Lag() >= gatherHeldMax
-	if !isLate && !lags {
+	if study == "" {
+		return lasts(ctx, g.trails)
+	}
+	if !isLate && g.m.Lag() < gatherHeldMax {
 		return false
 	}
-	// A node with a leader is no island. If it lags, silence means that its line is full.
-	_, led := g.m.ring.Leader()
-	mustHear := lags && led && g.m.cat.Applied() < g.m.lag.elsewhere.Load() && !g.rests(ctx, study)
+	mustHear := g.trails() && !g.rests(ctx, study) // silence then means that the line is full
 	var answers [][]byte
 	asking, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
 	defer cancel()
@@ -79,10 +80,21 @@ func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, l
 	if mustHear && asking.Err() != nil {
 		return true
 	}
+	return lasts(ctx, func() bool { return slices.ContainsFunc(answers, lacks) })
+}
 
+// trails reports whether this node has been behind others for long. An island has no leader, and
+// does not trail.
+func (g *Gatherer) trails() bool {
+	_, led := g.m.ring.Leader()
+	return led && g.m.Lag() >= gatherHeldMax && g.m.cat.Applied() < g.m.lag.elsewhere.Load()
+}
+
+// lasts reports whether a condition holds for all of lackingMax.
+func lasts(ctx context.Context, holds func() bool) bool {
 	waiting, cancel := context.WithTimeout(ctx, lackingMax)
 	defer cancel()
-	for slices.ContainsFunc(answers, lacks) {
+	for holds() {
 		if load.Pause(waiting, lackingLook) != nil {
 			return true
 		}

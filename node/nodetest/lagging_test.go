@@ -1,9 +1,11 @@
 package nodetest
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"iter"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
 )
 
 // grow stores so many more images in a study. Those of a1 are too large for a thin line, so b1
@@ -25,14 +28,28 @@ func (s *scenario) grow(at, study string, count int) {
 }
 
 // listed returns how many images a retrieval of a study gets.
-func (s *scenario) listed(at, study string) (count int, _ error) {
-	for _, err := range s.node(at).Node().Archive().Instances(s.Context(), person("ann"), query.Selection{StudyInstanceUIDs: []string{study}}) {
+func (s *scenario) listed(at, study string) (int, error) {
+	return s.selected(at, query.Selection{StudyInstanceUIDs: []string{study}})
+}
+
+func (s *scenario) selected(at string, what query.Selection) (count int, _ error) {
+	for _, err := range s.node(at).Node().Archive().Instances(s.Context(), person("ann"), what) {
 		if err != nil {
 			return count, err
 		}
 		count++
 	}
 	return count, nil
+}
+
+// fetchedElsewhere is a study of an old archive that another node has just copied.
+type fetchedElsewhere string
+
+func (f fetchedElsewhere) Any(context.Context) (bool, error)   { return f != "", nil }
+func (f fetchedElsewhere) Fetch(context.Context, string) error { return nil }
+
+func (f fetchedElsewhere) Studies(context.Context, *catalog.Reader, query.Clues) iter.Seq2[*catalog.AbsentStudy, error] {
+	return func(yield func(*catalog.AbsentStudy, error) bool) { yield(&catalog.AbsentStudy{UID: string(f)}, nil) }
 }
 
 // The line to c1 carries the leader's heartbeats, but not the log as fast as it grows.
@@ -72,6 +89,18 @@ func TestALaggingNodeServesNoPartOfAStudyAsTheWhole(t *testing.T) {
 				t.Errorf("study %s: %d images, %v; want both, because the node lacks none", study, count, err)
 			}
 		}
+		if count, err := s.selected("c1", query.Selection{SeriesInstanceUIDs: []string{growing + ".1"}}); !errors.Is(err, status.ErrUnavailable) {
+			t.Errorf("by series alone: %d images, %v; want a refusal", count, err)
+		}
+		queries := s.node("c1").Node().Archive().Queries()
+		queries.ReadThrough(fetchedElsewhere(unknown))
+		var last error
+		for _, last = range queries.Arrivals(s.Context(), person("ann"), query.Selection{StudyInstanceUIDs: []string{unknown}}) {
+		}
+		if !errors.Is(last, status.ErrUnavailable) {
+			t.Errorf("a study that another node has fetched: %v; want a refusal", last)
+		}
+		queries.ReadThrough(fetchedElsewhere(""))
 		lag := s.node("c1").Node().Member().Lag
 		if lag() < dicomsvc.StaleAfter {
 			t.Errorf("the node believes that it is %s behind, so its answers have no warning", lag())
@@ -81,6 +110,11 @@ func TestALaggingNodeServesNoPartOfAStudyAsTheWhole(t *testing.T) {
 		s.ring.Await("c1 has caught up", func() bool { return lag() < dicomsvc.StaleAfter })
 		if count, err := s.listed("c1", growing); count != 5 || err != nil {
 			t.Errorf("afterwards: %d images, %v; want 5", count, err)
+		}
+		s.ring.Net.Isolate("c")
+		time.Sleep(time.Minute)
+		if count, err := s.selected("c1", query.Selection{SeriesInstanceUIDs: []string{growing + ".1"}}); count != 5 || err != nil {
+			t.Errorf("by series alone, on an island: %d images, %v; want 5", count, err)
 		}
 	})
 }
@@ -103,6 +137,30 @@ func TestAStudyOnItsWayFromAnIslandIsNotCalledUnknown(t *testing.T) {
 		err := s.node("a1").Node().Archive().Delete(s.Context(), personPrincipal, curate.Removal{Study: o.study}, "test", true)
 		if err != nil && !errors.Is(err, status.ErrUnavailable) {
 			t.Errorf("%v; want the deletion, or the advice to try again", err)
+		}
+	})
+}
+
+// Each copy to another site waits for a round trip, so small images must travel side by side.
+func TestAnIslandHandsOverSmallImagesFasterThanScannersSendThem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		s.ring.Net.Isolate("c")
+		time.Sleep(time.Minute)
+		s.grow("c1", "2.25.81", 768)
+		s.ring.Net.Heal()
+		s.ring.Net.Change("c", Everywhere, func(p *Path) { p.Delay = 200 * time.Millisecond })
+		listed := func(count int) time.Time {
+			s.ring.Await("the ring lists the images", func() bool {
+				study, err := s.node("a1").Node().Catalog().Study(s.Context(), "2.25.81")
+				return err == nil && study.Instances >= count
+			})
+			return time.Now()
+		}
+		began := listed(256)
+		if took := listed(768).Sub(began); took > 8*time.Second {
+			t.Errorf("512 images took %s of virtual time", took)
 		}
 	})
 }
