@@ -156,12 +156,14 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 	old.put("2.25.1.1", "CT", "", "7", "Doe^Jane")
 	old.put("2.25.2.1", "CT", "", "8", "Roe^Mary")
 	old.put("2.25.1.2", "CT", "", "7", "Doe^Jane")
+	old.put("2.25.1.3", "CT", "", "7", "Doe^Jane")
 	old.put("2.25.3.1", "CT", "", "7", "Doe^Jane")
 	old.putNote("2.25.1", "2.25.1.9", "2.25.1.1", "2.25.1.2")
 	old.putNote("2.25.3", "2.25.3.9", "2.25.3.1")
 	old.seal(1, 2, 3)
 	old.run("study", "restore", "2.25.1", "--instance", "2.25.1.1")
 	old.run("study", "reject", "2.25.2", "--for", "expired")
+	old.run("study", "reject", "2.25.1", "--instance", "2.25.1.3", "--for", "expired")
 	old.stop()
 	old.check(os.CopyFS(earlier, os.DirFS(old.at.Dir)))
 	old.serve()
@@ -176,6 +178,7 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 	const (
 		restored = "2.25.1/2.25.1.0/2.25.1.1.dcm"
 		expired  = "rejected/expired/2.25.2/2.25.2.0/2.25.2.1.dcm"
+		part     = "rejected/expired/2.25.1/2.25.1.0/2.25.1.3.dcm"
 	)
 	run := func(what string, files, says []string, flags ...string) {
 		t.Helper()
@@ -193,8 +196,8 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 		}
 	}
 	keyFile := []string{"--keys", backup, "--identity", key, "--shards", filepath.Join(old.at.Dir, "shards")}
-	run("a catalog that is older than the keys", []string{restored, expired}, nil, "--keys", backup, "--identity", key, "--shards", earlier)
-	run("a key file alone", []string{"rejected/safety/" + restored, expired}, []string{"a curator has restored", `"expired":["2.25.2"]`}, keyFile...)
+	run("a catalog that is older than the keys", []string{restored, expired, part}, nil, "--keys", backup, "--identity", key, "--shards", earlier)
+	run("a key file alone", []string{"rejected/safety/" + restored, expired, part}, []string{"a curator has restored", `"expired":["2.25.2"]`}, keyFile...)
 
 	refill := func(name string, files, says []string, want string, flags ...string) {
 		t.Helper()
@@ -204,7 +207,7 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 		r.awaitHidden("2.25.3.1") // which is sent last
 		run(name+", repeated", files, nil, flags...)
 		var got []string
-		for _, uid := range []string{"2.25.1.1", "2.25.1.2", "2.25.1.9", "2.25.2.1"} {
+		for _, uid := range []string{"2.25.1.1", "2.25.1.2", "2.25.1.9", "2.25.2.1", "2.25.1.3"} {
 			if found, err := r.Catalog().Locate(t.Context(), uid); err != nil || len(found) == 0 {
 				got = append(got, "absent")
 			} else if found[0].Rejected != 0 {
@@ -218,8 +221,8 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 		}
 	}
 	refill("by-catalog", []string{expired, "rejected/safety/2.25.1/2.25.1.0/2.25.1.2.dcm", "rejected/safety/2.25.1/2.25.1.9.0/2.25.1.9.dcm"},
-		[]string{`"overruled":{"2.25.1":["2.25.1.1"]}`, `"withheld":{"2.25.1":2,"2.25.2":1}`, "under withheld"},
-		"shown absent absent absent", "--shards", old.at.Dir)
-	refill("by-key-file", []string{expired}, []string{"a curator has restored", `"withheld":{"2.25.2":1}`},
-		"hidden hidden hidden absent", keyFile...)
+		[]string{`"overruled":{"2.25.1":["2.25.1.1"]}`, `"withheld":{"2.25.1":3,"2.25.2":1}`, "under withheld"},
+		"shown absent absent absent absent", "--shards", old.at.Dir)
+	refill("by-key-file", []string{expired}, []string{"a curator has restored", `"withheld":{"2.25.1":1,"2.25.2":1}`},
+		"hidden hidden hidden absent absent", keyFile...)
 }

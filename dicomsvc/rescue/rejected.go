@@ -163,7 +163,11 @@ func (r *run) rejection(ctx context.Context, study string, in *erasure.ManifestI
 			rs.overruled[shownIn] = append(rs.overruled[shownIn], uid)
 		}
 	}
-	return reason, slices.ContainsFunc(causes, func(c cause) bool { return c.reason == reason }) &&
+	// An expired image that arrives again is shown, so a person's decision does not keep it hidden.
+	hides := func(c cause) bool {
+		return c.reason == reason && (c.note != instanceName{} || reason != catalog.RejectedAsExpired)
+	}
+	return reason, slices.ContainsFunc(causes, hides) &&
 		!slices.ContainsFunc(causes, func(c cause) bool { return rs.unsent[c.note] })
 }
 

@@ -3,6 +3,7 @@ package catalog
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -262,7 +263,11 @@ func (r *Reader) tombstones(ctx context.Context) iter.Seq2[Command, error] {
 	})
 }
 
+// SettingHidden begins the name of the setting that marks a whole study as expired.
+const SettingHidden = "retention/hidden/"
+
 // rejectedByPeople yields the rejections that came without a note, one command for each study and reason as far as one holds them.
+// It leaves out the expired instances of a study that has the mark, because they may be millions.
 func (r *Reader) rejectedByPeople(ctx context.Context) iter.Seq2[Command, error] {
 	type rejected struct {
 		study, uid string
@@ -279,7 +284,7 @@ func (r *Reader) rejectedByPeople(ctx context.Context) iter.Seq2[Command, error]
 			clear(open)
 			return true
 		}
-		study := ""
+		study, isMarked := "", false
 		for row, err := range eachRow(ctx, r, tableRejection, func(key, value []byte) (row rejected, err error) {
 			var ok1, ok2 bool
 			row.study, ok1 = keyStringAt(key, 0)
@@ -294,12 +299,19 @@ func (r *Reader) rejectedByPeople(ctx context.Context) iter.Seq2[Command, error]
 				yield(nil, err)
 				return
 			}
-			if row.study != study && !flush() {
-				return
+			if row.study != study {
+				if !flush() {
+					return
+				}
+				by, err := r.Setting(SettingHidden + row.study)
+				if err != nil && !errors.Is(err, ErrNotFound) {
+					yield(nil, err)
+					return
+				}
+				study, isMarked = row.study, len(by) > 0
 			}
-			study = row.study
 			for _, c := range row.why {
-				if c.note != "" || c.reason == RejectedAsExpired {
+				if c.note != "" || c.reason == RejectedAsExpired && isMarked {
 					continue
 				}
 				if c.double {

@@ -50,7 +50,7 @@ var (
 	Retention = Family[catalog.RetentionRule]{catalog.SettingRetention, record[catalog.RetentionRule]()}
 	// Hidden says whether a "rule" or a "person" hid an expired study, by Study Instance UID.
 	// A study that has this setting and is visible was sent again.
-	Hidden = Family[string]{"retention/hidden/", verbatim[string]()}
+	Hidden = Family[string]{catalog.SettingHidden, verbatim[string]()}
 	// Undone notes an undo that the worklist has yet to follow, by correction ID/log index.
 	Undone = Family[bool]{"correction/undone/", flag}
 )
