@@ -256,25 +256,35 @@ func (m machineFiles) Open(name string, opts ...vfs.OpenOption) (vfs.File, error
 	return m.FS.Open(cmp.Or(m.instead[name], name), opts...)
 }
 
+func (m machineFiles) List(dir string) ([]string, error) {
+	return m.FS.List(cmp.Or(m.instead[dir], dir))
+}
+
 func TestAConfiguredCopyDoesNotBeginOnAnUnmountedShare(t *testing.T) {
 	t.Parallel()
 	n, _ := registryNode(t, func(*config.Config) {})
+	const fstab, unit = "/etc/fstab", "/etc/systemd/system/nas.mount"
 	for name, c := range map[string]struct {
-		fstab, mounted string
-		isRefused      bool
+		table, text, mounted string
+		isRefused            bool
 	}{
-		"unmounted":        {"nas:/copy TO nfs nofail 0 0\n", "", true},
-		"mounted above":    {"nas:/copy\tPARENT/ nfs nofail 0 0\r\n", "", true},
-		"a bind mount":     {"/srv/copy TO none bind 0 0\n", "9 1 8:1 /srv/copy TO rw - ext4 /dev/sda1 rw\n", false},
-		"a comment":        {"#nas:/copy TO nfs nofail 0 0\n", "", false},
-		"a longer name":    {"nas:/copy TO2 nfs nofail 0 0\n", "", false},
-		"a plain location": {"/dev/sda1 / ext4 defaults 0 1\n/swap none swap sw 0 0\n", "", false},
+		"unmounted":        {fstab, "nas:/copy TO nfs nofail 0 0\n", "", true},
+		"mounted above":    {fstab, "nas:/copy\tPARENT/ nfs nofail 0 0\r\n", "", true},
+		"a bind mount":     {fstab, "/srv/copy TO none bind 0 0\n", "9 1 8:1 /srv/copy TO rw - ext4 /dev/sda1 rw\n", false},
+		"a comment":        {fstab, "#nas:/copy TO nfs nofail 0 0\n", "", false},
+		"a longer name":    {fstab, "nas:/copy TO2 nfs nofail 0 0\n", "", false},
+		"a plain location": {fstab, "/dev/sda1 / ext4 defaults 0 1\n/swap none swap sw 0 0\n", "", false},
+		"autofs":           {"/etc/auto.master", "PARENT /etc/auto.nas\n/- /etc/auto.direct\n+auto.master\n", "", true},
+		"a systemd unit":   {unit, "[Mount]\nWhat=nas:/copy\nWhere = PARENT/the copy\n", "", true},
+		"a mounted unit":   {unit, "[Mount]\nWhere=PARENT/the copy\n", "9 1 8:1 /srv/copy TO rw - ext4 /dev/sda1 rw\n", false},
+		"another unit":     {unit, "[Mount]\n#Where=PARENT\nWhere=/mnt/other\n", "", false},
 	} {
 		parent := t.TempDir()
 		to, fs := filepath.Join(parent, "the copy"), machineFiles{vfs.Default, map[string]string{}}
+		fs.instead[filepath.Dir(unit)] = parent
 		fill := strings.NewReplacer("TO", parent+`/the\040copy`, "PARENT", parent)
 		made := os.Mkdir(to, 0o700)
-		for path, text := range map[string]string{"/etc/fstab": c.fstab, "/proc/self/mountinfo": "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n" + c.mounted} {
+		for path, text := range map[string]string{c.table: c.text, "/proc/self/mountinfo": "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n" + c.mounted} {
 			fs.instead[path] = filepath.Join(parent, filepath.Base(path))
 			made = errors.Join(made, os.WriteFile(fs.instead[path], []byte(fill.Replace(text)), 0o600))
 		}
@@ -284,7 +294,7 @@ func TestAConfiguredCopyDoesNotBeginOnAnUnmountedShare(t *testing.T) {
 		}
 		err = b.Put(t.Context(), "ring", 1, strings.NewReader("x"), time.Time{})
 		left, _ := os.ReadDir(to)
-		if strings.Contains(fmt.Sprint(err), "/etc/fstab") != c.isRefused || (len(left) == 0) != c.isRefused {
+		if strings.Contains(fmt.Sprint(err), c.table) != c.isRefused || (len(left) == 0) != c.isRefused {
 			t.Errorf("%s: got %v and the files %v, want a refusal: %t", name, err, left, c.isRefused)
 		}
 	}

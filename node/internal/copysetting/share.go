@@ -3,6 +3,7 @@ package copysetting
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,7 +15,10 @@ import (
 	"osteon/node/statefile"
 )
 
-const mountTableMax = 1 << 20
+const (
+	mountTableMax = 1 << 20
+	unitDir       = "/etc/systemd/system"
+)
 
 var errOwnDisk = errors.New("the directory is on one of the node's own disks")
 
@@ -60,31 +64,55 @@ func NewWatch(fs vfs.FS, m *member.Member, to string) *Watch {
 	return &Watch{FS: fs, dir: share{fs, filepath.Clean(to), m}}
 }
 
-// Stat fails for the copy's directory while a volume of /etc/fstab is missing there.
+// Stat fails for the copy's directory while a volume that the machine should mount there is missing.
 func (w *Watch) Stat(path string) (vfs.FileInfo, error) {
 	info, err := w.dir.Stat(path)
 	if !errors.Is(err, errOwnDisk) {
 		return info, err
 	}
-	mounted := w.mountsAbove("/proc/self/mountinfo", 4)
-	for _, point := range w.mountsAbove("/etc/fstab", 1) {
-		if !slices.Contains(mounted, point) {
-			return nil, fmt.Errorf("/etc/fstab names %s, but nothing is mounted there", point)
+	tables := map[string]func(line string) string{"/etc/fstab": column(1), "/etc/auto.master": column(0)}
+	units, _ := w.FS.List(unitDir) // a machine may lack systemd
+	for _, unit := range units {
+		if strings.HasSuffix(unit, ".mount") {
+			tables[unitDir+"/"+unit] = where
+		}
+	}
+	mounted := w.mountsAbove("/proc/self/mountinfo", column(4))
+	for _, table := range slices.Sorted(maps.Keys(tables)) {
+		for _, point := range w.mountsAbove(table, tables[table]) {
+			if !slices.Contains(mounted, point) {
+				return nil, fmt.Errorf("%s names %s, but nothing is mounted there", table, point)
+			}
 		}
 	}
 	return w.FS.Stat(path)
 }
 
-// mountsAbove returns the mount points at or above the directory, except the root, from a column
-// of a mount table. A machine may lack the table.
-func (w *Watch) mountsAbove(table string, column int) (points []string) {
+// column returns a reader of the mount point in a line of a table.
+func column(n int) func(line string) string {
+	return func(line string) string {
+		if f := strings.Fields(line); len(f) > n && f[0][0] != '#' {
+			return strings.ReplaceAll(f[n], `\040`, " ")
+		}
+		return ""
+	}
+}
+
+// where returns the mount point in a line of a systemd unit, or "".
+func where(line string) string {
+	if key, value, _ := strings.Cut(line, "="); strings.TrimSpace(key) == "Where" {
+		return strings.TrimSpace(value)
+	}
+	return ""
+}
+
+// mountsAbove returns the mount points that a file names at or above the directory, except the
+// root. A machine may lack the file.
+func (w *Watch) mountsAbove(table string, pointIn func(line string) string) (points []string) {
 	text, _ := statefile.Read(w.FS, table, mountTableMax)
 	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > column && f[0][0] != '#' {
-			point := filepath.Clean(strings.ReplaceAll(f[column], `\040`, " "))
-			if strings.HasPrefix(w.dir.path+"/", point+"/") {
-				points = append(points, point)
-			}
+		if point := filepath.Clean(pointIn(line)); strings.HasPrefix(w.dir.path+"/", point+"/") {
+			points = append(points, point)
 		}
 	}
 	return points
