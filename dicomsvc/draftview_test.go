@@ -1,14 +1,20 @@
 package dicomsvc_test
 
 import (
+	"bytes"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
+	"osteon/erasure"
 	"osteon/raft/catalog"
 )
 
@@ -123,5 +129,31 @@ func TestCountsHoldWhileTheBacklogDrains(t *testing.T) {
 				}
 			}
 		}()
+	}
+}
+
+func TestAnAnnotationCannotNameAWaitingImageOfAnotherPatient(t *testing.T) {
+	t.Parallel()
+	annotator := catalog.Principal{Kind: catalog.PrincipalPerson, Name: "annotator"}
+	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
+		d.Policy.KnowsAnnotate = true
+		d.Policy.Allow = func(p catalog.Principal, act access.Action) bool {
+			return p.Name != annotator.Name || act != access.Store
+		}
+	})
+	m := c.nodes[0]
+	edition := catalog.PutSetting{Key: catalog.SettingEdition, Value: fmt.Append(nil, catalog.Edition)}
+	if err := m.archive.Ring().Propose(t.Context(), edition); err != nil {
+		t.Fatal(err)
+	}
+	m.archive.Probe().KeepInMemory(0)
+	m.fill(t, "1.1", "P1", 1)
+	m.fill(t, "1.2", "P2", 1)
+	_, err := m.archive.Put(t.Context(), ingest.PutRequest{
+		Principal: annotator, TransferSyntaxUID: dicom.ExplicitVRLittleEndian,
+		Body: bytes.NewReader(rejectionNote(t, "113000", "1.1", "1.2.1", "1.1.99.1", "1.2.1.1")),
+	})
+	if !strings.Contains(fmt.Sprint(err), "images of another patient") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }

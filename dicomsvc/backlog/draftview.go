@@ -99,7 +99,8 @@ func (v *draftView) reader(ctx context.Context, about Subject) (*catalog.Reader,
 }
 
 // ofSubject returns a reader of the present catalog and the items of a subject, with those that
-// moves connect with it. It returns nil if these are more than most instances.
+// moves connect with it. It also has the first item of each other study of the same patients,
+// because those may put a study in question. It returns nil if these are more than most instances.
 func (v *draftView) ofSubject(ctx context.Context, about Subject, most int) (*catalog.Reader, error) {
 	waiting := v.pending.snapshot(0) // before the catalog's, as in rebuildOverlay
 	defer waiting.close()
@@ -124,7 +125,44 @@ func (v *draftView) ofSubject(ctx context.Context, about Subject, most int) (*ca
 			return nil, err
 		}
 	}
+	patients, err := patientIDs(ctx, present, about.Studies, items)
+	if err != nil {
+		return nil, err
+	}
+	if items, fits, err = waiting.withStudiesOf(patients, items, most); !fits {
+		return nil, err
+	}
 	return present.Extend(items)
+}
+
+// patientIDs returns the Patient IDs of some studies and items, with those that merges connect with
+// them. It leaves out placeholders, which name nobody.
+func patientIDs(ctx context.Context, r *catalog.Reader, studies []string, items []catalog.AddItem) (map[string]bool, error) {
+	keys := map[catalog.PatientKey]bool{}
+	for i := range items {
+		keys[items[i].PatientKey] = true
+	}
+	for _, uid := range append(studiesOf(items), studies...) {
+		claim, err := r.Claim(ctx, uid)
+		if err != nil && !status.IsNotFound(err) {
+			return nil, err
+		}
+		keys[claim.Patient] = true
+	}
+	ids := map[string]bool{}
+	for key := range keys {
+		if catalog.PlaceholderID(key.ID) {
+			continue
+		}
+		merged, err := r.MergedKeys(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range merged {
+			ids[k.ID] = true
+		}
+	}
+	return ids, nil
 }
 
 // extended gives the current draft the new arrivals and returns its reader. It returns nil if there

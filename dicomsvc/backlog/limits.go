@@ -33,8 +33,10 @@ const (
 	// The rest wait on disk; see overflow.
 	pendingItemsMax = 16384
 	// Beyond overlayItemsMax waiting items, a read of a subject goes through its own items only. It
-	// shares the overlay again once the catalog has not moved for standsStillAfter.
+	// shares the overlay if the subject has more than one in subjectShare of the items, or once the
+	// catalog has not moved for standsStillAfter.
 	overlayItemsMax  = 2 * OfferItemsMax
+	subjectShare     = 8
 	standsStillAfter = 10 * time.Second
 	// One offer takes up to messagesAtOnce messages, and no more once it has offerMessageBytes. It gets
 	// offerTimePerMiB beyond offerTimeout, so that a large message passes a slow line.

@@ -102,12 +102,13 @@ func (q *Queue) SnapshotOf(ctx context.Context, about Subject) (r *catalog.Reade
 	return r, func() { r.Close() }, err
 }
 
-// ReaderFor is ReaderOf for a search, which may look beyond its subject or have none.
+// ReaderFor is ReaderOf for a search, which may have no subject. A caller that looks beyond the
+// subject and its patients must name none.
 func (q *Queue) ReaderFor(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
 	if q.pending.overflows() {
 		r, err = q.drafts.reader(ctx, about)
 	} else if about.isNamed() && q.isDraining() {
-		r, err = q.drafts.ofSubject(ctx, about, q.pending.exactLimit())
+		r, err = q.drafts.ofSubject(ctx, about, q.pending.size()/subjectShare)
 	}
 	switch {
 	case err != nil:

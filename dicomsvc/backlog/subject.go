@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"osteon/raft/catalog"
@@ -60,6 +61,36 @@ func (p *pendingSnapshot) itemsOf(about Subject, most int) (items []catalog.AddI
 		}
 	}
 	return items, err == nil, err
+}
+
+// withStudiesOf returns some items together with the first item of each study that waits under one
+// of some Patient IDs. The results are those of itemsOf.
+func (p *pendingSnapshot) withStudiesOf(patients map[string]bool, items []catalog.AddItem, most int) (_ []catalog.AddItem, fits bool, _ error) {
+	uids, studies := map[string]bool{}, map[string]bool{}
+	for _, e := range p.inMemory {
+		if patients[e.Item.PatientKey.ID] {
+			studies[e.Item.StudyInstanceUID] = true
+		}
+	}
+	if p.overflow != nil {
+		for id := range patients {
+			err := p.overflow.EachStudyOf(id, func(study string) bool { studies[study] = true; return len(studies) <= most })
+			if err != nil {
+				return nil, false, err
+			}
+		}
+	}
+	for i := range items {
+		uids[items[i].SOPInstanceUID] = true
+	}
+	known := len(uids)
+	if err := p.addFirstOf(slices.Collect(maps.Keys(studies)), uids); err != nil || len(studies) > most {
+		return nil, false, err
+	}
+	if len(uids) == known {
+		return items, true, nil
+	}
+	return p.itemsOf(Subject{Instances: slices.Collect(maps.Keys(uids))}, most)
 }
 
 // addFirstOf adds the SOP Instance UID of each study's oldest item to uids.

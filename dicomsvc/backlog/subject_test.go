@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -234,5 +235,43 @@ func TestAReadOfOneStudyDoesNotGoThroughABacklogThatDrains(t *testing.T) {
 	}
 	if now = now.Add(time.Minute); !readsAll() {
 		t.Error("the catalog stands still, as on an island, but the reads share no overlay")
+	}
+}
+
+// Whether a study is in question depends on the other studies under its Patient ID.
+func TestAReadOfOneWaitingStudyKnowsTheOthersOfItsPatient(t *testing.T) {
+	for _, inMemory := range []int{0, 2, pendingItemsMax} {
+		q := newReadQueue(t, "6", inMemory)
+		item := func(n int, patient string) catalog.AddItem {
+			it := numberedItem(n)
+			it.Version[2], it.PatientKey.ID = byte(n>>8), patient
+			it.SOPInstanceUID, it.SeriesInstanceUID, it.StudyInstanceUID = fmt.Sprint(n), fmt.Sprint(n), fmt.Sprint(n)
+			return it
+		}
+		merge := catalog.Correction{ID: [16]byte{1}, Kind: catalog.MergePatient, Patient: catalog.PatientKey{ID: "FORMER"}, To: catalog.PatientKey{ID: "A"}, Why: "test"}
+		q.apply(catalog.CarryCorrection{Record: catalog.CorrectionRecord{Correction: merge}})
+		for n := range 2 * overlayItemsMax {
+			q.pending.add(item(n, cmp.Or(map[int]string{1: "A", 2: "FORMER", 3: "A"}[n], "B")), time.Time{})
+		}
+		r := q.read(OutlineOf("3"))
+		claims, err := r.Claims(t.Context(), catalog.PatientKey{ID: "A"})
+		if q.check(err); len(claims) != 3 {
+			t.Errorf("%d in memory: the read knows %d of the patient's 3 studies", inMemory, len(claims))
+		}
+		if _, err := r.Study(t.Context(), "0"); err == nil {
+			t.Errorf("%d in memory: the read went through the whole backlog", inMemory)
+		}
+	}
+}
+
+func TestReadsOfAStudyThatIsMuchOfTheBacklogShareTheOverlay(t *testing.T) {
+	q := newReadQueue(t, "6", pendingItemsMax)
+	for n := range 2 * overlayItemsMax {
+		item := numberedItem(n)
+		item.Version[2], item.SOPInstanceUID = byte(n>>8), fmt.Sprint(n)
+		q.pending.add(item, time.Time{})
+	}
+	if first, second := q.read(AboutStudy("0")), q.read(AboutStudy("0")); first != second {
+		t.Error("each read went through the study")
 	}
 }

@@ -96,8 +96,7 @@ func (s *Service) admitAnnotation(ctx context.Context, p catalog.Principal, set 
 	if covered, err := s.cfg.Finder.Reach(p, access.Annotate).Covers(ctx, uid); !covered || err != nil {
 		return cmp.Or(err, error(errNoStudy))
 	}
-	about := backlog.Subject{Studies: []string{uid}, Instances: []string{item.SOPInstanceUID}}
-	r, done, err := s.cfg.Backlog.ReaderFor(ctx, about)
+	r, done, err := s.cfg.Backlog.ReaderFor(ctx, backlog.Subject{Outline: true}) // it may refer to any image
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ const (
 	queueUID     = 'u' // SOP Instance UID -> number | version, for each of its items
 	queueStudy   = 's' // Study Instance UID -> number of its last item
 	queueMember  = 'm' // Study Instance UID, number -> SOP Instance UID
+	queuePatient = 'p' // Patient ID, number -> Study Instance UID, for the first item of each study
 
 	numberBytes    = 8
 	queueUIDRecord = numberBytes + len(VersionID{})
@@ -85,6 +86,12 @@ func (q *Queue) Put(e Queued) error {
 		uid, study := e.Item.SOPInstanceUID, e.Item.StudyInstanceUID
 		if earlier, err = readKey(q.rows, queueKeyOf(queueUID, uid)); err != nil {
 			return err
+		}
+		var last uint64
+		if last, err = q.LastOf(study); err != nil {
+			return err
+		} else if last == 0 {
+			set(appendNumber(queueKeyOf(queuePatient, e.Item.PatientKey.ID), e.Number), []byte(study))
 		}
 		set(queueKeyOf(queueUID, uid), slices.Concat(earlier, number, e.Item.Version[:]))
 		set(append([]byte{queueVersion}, e.Item.Version[:]...), number)
@@ -234,4 +241,10 @@ func (q *QueueSnapshot) Since(n uint64) iter.Seq2[Queued, error] {
 // EachOf calls f with the SOP Instance UIDs of a study's items, oldest first, until f returns false.
 func (q *QueueSnapshot) EachOf(study string, f func(uid string) bool) error {
 	return q.scan(queueKeyOf(queueMember, study), q.taken, func(_ uint64, uid []byte) bool { return f(string(uid)) })
+}
+
+// EachStudyOf calls f with the UID of each study whose first item has a Patient ID, until f returns
+// false. It leaves out a study whose first item has been taken.
+func (q *QueueSnapshot) EachStudyOf(patientID string, f func(study string) bool) error {
+	return q.scan(queueKeyOf(queuePatient, patientID), q.taken, func(_ uint64, study []byte) bool { return f(string(study)) })
 }
