@@ -219,6 +219,11 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
+		r.put("2.25.1.3", "CT", "", "7", "Doe^Jane")
+		r.seal(1)
+		if found, err := r.Catalog().Locate(t.Context(), "2.25.1.3"); len(found) == 0 || found[0].Rejected != 0 {
+			t.Errorf("%s: an expired image that was sent again is not shown: %v", name, err)
+		}
 	}
 	refill("by-catalog", []string{expired, "rejected/safety/2.25.1/2.25.1.0/2.25.1.2.dcm", "rejected/safety/2.25.1/2.25.1.9.0/2.25.1.9.dcm"},
 		[]string{`"overruled":{"2.25.1":["2.25.1.1"]}`, `"withheld":{"2.25.1":3,"2.25.2":1}`, "under withheld"},

@@ -100,7 +100,7 @@ func (b *backup) decide(ctx context.Context, m *member.Member, entry []byte) err
 	if err != nil {
 		return err
 	}
-	commands := slices.DeleteFunc(batch.Commands, isOwn)
+	commands := slices.DeleteFunc(slices.DeleteFunc(batch.Commands, isOwn), isExpiry)
 	if len(commands) == 0 {
 		return nil
 	}
@@ -116,6 +116,13 @@ func (b *backup) decide(ctx context.Context, m *member.Member, entry []byte) err
 		}
 	}
 	return err
+}
+
+// isExpiry reports whether a decision hid instances as expired. Only a rescue needs it, which
+// withholds them. In the new ring it would hide an instance that somebody sends again.
+func isExpiry(c catalog.Command) bool {
+	r, ok := c.(catalog.Reject)
+	return ok && r.Reason == catalog.RejectedAsExpired
 }
 
 // isOwn reports whether a decision is about a ring's own certificates, backups or off-ring copy, which the new one does not take over.
