@@ -80,7 +80,9 @@ func (s *Service) fetch(ctx context.Context, p catalog.Principal, studies []awai
 			failure = ErrIncomplete
 		}
 		// Another node may have received the instances.
-		failure = cmp.Or(s.cfg.Ring.AwaitWhole(ctx, p, a.UID), failure)
+		if err := s.cfg.Ring.AwaitWhole(ctx, p, a.UID); err != nil {
+			return err
+		}
 	}
 	return failure
 }
