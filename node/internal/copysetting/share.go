@@ -3,6 +3,7 @@ package copysetting
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -15,10 +16,7 @@ import (
 	"osteon/node/statefile"
 )
 
-const (
-	mountTableMax = 1 << 20
-	unitDir       = "/etc/systemd/system"
-)
+const mountTableMax = 1 << 20
 
 var errOwnDisk = errors.New("the directory is on one of the node's own disks")
 
@@ -70,13 +68,7 @@ func (w *Watch) Stat(path string) (vfs.FileInfo, error) {
 	if !errors.Is(err, errOwnDisk) {
 		return info, err
 	}
-	tables := map[string]func(line string) string{"/etc/fstab": column(1), "/etc/auto.master": column(0)}
-	units, _ := w.FS.List(unitDir) // a machine may lack systemd
-	for _, unit := range units {
-		if strings.HasSuffix(unit, ".mount") {
-			tables[unitDir+"/"+unit] = where
-		}
-	}
+	tables := w.tables()
 	mounted := w.mountsAbove("/proc/self/mountinfo", column(4))
 	for _, table := range slices.Sorted(maps.Keys(tables)) {
 		for _, point := range w.mountsAbove(table, tables[table]) {
@@ -86,6 +78,41 @@ func (w *Watch) Stat(path string) (vfs.FileInfo, error) {
 		}
 	}
 	return w.FS.Stat(path)
+}
+
+// tables returns the files that may say what the machine mounts. Each has the function that finds
+// the mount point in one of its lines.
+func (w *Watch) tables() map[string]func(line string) string {
+	tables := map[string]func(string) string{"/etc/fstab": column(1)}
+	for _, unit := range w.filesIn("/etc/systemd/system", ".mount") {
+		tables[unit] = where
+	}
+	for _, master := range append(w.filesIn("/etc/auto.master.d", ".autofs"), "/etc/auto.master") {
+		tables[master] = column(0)
+		for line := range w.linesOf(master) {
+			if direct := strings.TrimPrefix(column(1)(line), "file:"); column(0)(line) == "/-" && filepath.IsAbs(direct) {
+				tables[direct] = column(0)
+			}
+		}
+	}
+	return tables
+}
+
+// filesIn returns the paths in a folder that have a suffix. A machine may lack the folder.
+func (w *Watch) filesIn(dir, suffix string) (paths []string) {
+	names, _ := w.FS.List(dir)
+	for _, name := range names {
+		if strings.HasSuffix(name, suffix) {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	return paths
+}
+
+// linesOf yields the lines of a file. A machine may lack the file.
+func (w *Watch) linesOf(table string) iter.Seq[string] {
+	text, _ := statefile.Read(w.FS, table, mountTableMax)
+	return strings.Lines(string(text))
 }
 
 // column returns a reader of the mount point in a line of a table.
@@ -106,11 +133,9 @@ func where(line string) string {
 	return ""
 }
 
-// mountsAbove returns the mount points that a file names at or above the directory, except the
-// root. A machine may lack the file.
+// mountsAbove returns the mount points that a file names at or above the directory, except the root.
 func (w *Watch) mountsAbove(table string, pointIn func(line string) string) (points []string) {
-	text, _ := statefile.Read(w.FS, table, mountTableMax)
-	for line := range strings.Lines(string(text)) {
+	for line := range w.linesOf(table) {
 		if point := filepath.Clean(pointIn(line)); strings.HasPrefix(w.dir.path+"/", point+"/") {
 			points = append(points, point)
 		}
