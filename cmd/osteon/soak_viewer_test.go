@@ -20,20 +20,19 @@ import (
 
 // viewer looks up a patient, and opens one of her studies. Some are still in the old archive.
 func (s *soak) viewer(rng *rand.Rand) {
-	old, isListed := s.patients.oldStudies(), false
+	old, isListed := s.patients.oldStudies(), map[*testNode]bool{}
 	for s.pause(time.Second) {
 		study, kind := s.patients.pick(&s.patients.readable), "view"
+		n := s.nodes[rng.IntN(len(s.nodes))]
 		if rng.IntN(20) == 0 {
-			if isListed {
+			if isListed[n] = isListed[n] || s.hasListedOldArchive(n); isListed[n] {
 				study, kind = old[rng.IntN(len(old))], "view of an old study"
-			} else {
-				isListed = s.hasListedOldArchive()
 			}
 		}
 		if study == nil {
 			continue
 		}
-		n, began := s.nodes[rng.IntN(len(s.nodes))], time.Now()
+		began := time.Now()
 		ctx, cancel := context.WithTimeout(s.ctx, 2*soakPatience)
 		err := s.listStudies(ctx, n, study, false)
 		excused := s.history.isDown(n, began) // an island answers queries (P7)
@@ -46,12 +45,12 @@ func (s *soak) viewer(rng *rand.Rand) {
 	}
 }
 
-// hasListedOldArchive reports whether the migration's status shows "last listed". The guide tells the
-// admin to wait for that before viewers use the ring.
-func (s *soak) hasListedOldArchive() bool {
+// hasListedOldArchive reports whether the migration's status at a node shows "last listed". The guide
+// tells the admin to wait for that before viewers use the ring. An island cannot have a later list.
+func (s *soak) hasListedOldArchive(n *testNode) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, soakPatience)
 	defer cancel()
-	list, err := s.nodes[0].admin().Migrations(ctx)
+	list, err := n.admin().Migrations(ctx)
 	return err == nil && len(list) == 1 && !list[0].Listed.IsZero()
 }
 
