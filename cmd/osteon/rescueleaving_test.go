@@ -197,7 +197,7 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 	}
 	keyFile := []string{"--keys", backup, "--identity", key, "--shards", filepath.Join(old.at.Dir, "shards")}
 	run("a catalog that is older than the keys", []string{restored, expired, part}, nil, "--keys", backup, "--identity", key, "--shards", earlier)
-	run("a key file alone", []string{"rejected/safety/" + restored, expired, part}, []string{"a curator has restored", `"expired":["2.25.2"]`}, keyFile...)
+	run("a key file alone", []string{"rejected/safety/" + restored, expired, part}, []string{"a curator has restored", `"expired":["2.25.2"]`, "from before version 1.0"}, keyFile...)
 
 	refill := func(name string, files, says []string, want string, flags ...string) {
 		t.Helper()

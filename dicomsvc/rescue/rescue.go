@@ -87,6 +87,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 	r.table, table.Decided = table, r.decided
 	r.tableNewer = cfg.CatalogOlder != nil && cfg.CatalogOlder(table.Head)
+	if cfg.Catalog == nil || r.tableNewer { // a table does not name the release that wrote it
+		cfg.Log.Warn("no catalog is as new as the key file; a key file from before version 1.0 does not record that a part of a study has expired, " +
+			"so such images come back like others; if the file is that old, hide them again, or add a directory with a newer folder backup")
+	}
 	r.findStrays(ctx)
 	r.report.Ring, r.report.Applied, r.report.Made, r.report.Unsealed = table.Head.Ring, table.Head.Applied, table.Head.Made, table.Head.Unsealed
 	if err := r.findShards(ctx); err != nil {
