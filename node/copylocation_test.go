@@ -276,6 +276,7 @@ func TestAConfiguredCopyDoesNotBeginOnAnUnmountedShare(t *testing.T) {
 		"a plain location": {fstab, "/dev/sda1 / ext4 defaults 0 1\n/swap none swap sw 0 0\n", "", false},
 		"autofs":           {"/etc/auto.master", "PARENT /etc/auto.nas\n/- /etc/auto.direct\n+auto.master\n", "", true},
 		"a direct map":     {"/etc/auto.direct", "PARENT -rw nas:/copy\n", "", true},
+		"a map by name":    {"/etc/auto.data", "PARENT -rw nas:/copy\n", "", true},
 		"a systemd unit":   {unit, "[Mount]\nWhat=nas:/copy\nWhere = PARENT/the copy\n", "", true},
 		"a mounted unit":   {unit, "[Mount]\nWhere=PARENT/the copy\n", "9 1 8:1 /srv/copy TO rw - ext4 /dev/sda1 rw\n", false},
 		"another unit":     {unit, "[Mount]\n#Where=PARENT\nWhere=/mnt/other\n", "", false},
@@ -285,7 +286,7 @@ func TestAConfiguredCopyDoesNotBeginOnAnUnmountedShare(t *testing.T) {
 		fs.instead[filepath.Dir(unit)], fs.instead["/etc/auto.master.d"] = parent, parent
 		fill := strings.NewReplacer("TO", parent+`/the\040copy`, "PARENT", parent)
 		made := os.Mkdir(to, 0o700)
-		for path, text := range map[string]string{"/etc/auto.master.d/nas.autofs": "/- file:/etc/auto.direct\n", c.table: c.text, "/proc/self/mountinfo": "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n" + c.mounted} {
+		for path, text := range map[string]string{"/etc/auto.master.d/nas.autofs": "/- file:/etc/auto.direct\n/- auto.data\n", c.table: c.text, "/proc/self/mountinfo": "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n" + c.mounted} {
 			fs.instead[path] = filepath.Join(parent, filepath.Base(path))
 			made = errors.Join(made, os.WriteFile(fs.instead[path], []byte(fill.Replace(text)), 0o600))
 		}

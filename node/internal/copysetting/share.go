@@ -90,9 +90,14 @@ func (w *Watch) tables() map[string]func(line string) string {
 	for _, master := range append(w.filesIn("/etc/auto.master.d", ".autofs"), "/etc/auto.master") {
 		tables[master] = column(0)
 		for line := range w.linesOf(master) {
-			if direct := strings.TrimPrefix(column(1)(line), "file:"); column(0)(line) == "/-" && filepath.IsAbs(direct) {
-				tables[direct] = column(0)
+			if column(0)(line) != "/-" {
+				continue
 			}
+			direct := strings.TrimPrefix(column(1)(line), "file:")
+			if !filepath.IsAbs(direct) {
+				direct = "/etc/" + direct // where the name service "files" finds a map
+			}
+			tables[direct] = column(0)
 		}
 	}
 	return tables
