@@ -122,6 +122,8 @@ test("a limited clinician filters, chooses columns, labels, selects and exports"
   await page.getByRole("checkbox", { name: "Accession" }).uncheck();
   await shots(page, "list-columns");
   await click("Apply");
+  // The list writes its filters to the URL once the dialog has closed, and would undo an earlier visit.
+  await page.getByRole("columnheader", { name: "Device" }).waitFor();
   for (const [filter, text, found] of [["Referrer", "weber", "Head"], ["Institution", "south", "Left knee"], ["Device", "room", "Head"]]) {
     await visit(page, "/studies");
     await click("More filters");
