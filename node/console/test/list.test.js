@@ -121,9 +121,11 @@ test("a limited clinician filters, chooses columns, labels, selects and exports"
   await page.getByRole("checkbox", { name: "Device" }).check();
   await page.getByRole("checkbox", { name: "Accession" }).uncheck();
   await shots(page, "list-columns");
+  // The user leaves before the list has heard that the dialog closed. The label must not come along.
+  await page.evaluate(() => addEventListener("close", () => { location.hash = "#/studies"; }, { capture: true, once: true }));
   await click("Apply");
-  // The list writes its filters to the URL once the dialog has closed, and would undo an earlier visit.
   await page.getByRole("columnheader", { name: "Device" }).waitFor();
+  assert.equal(new URL(page.url()).hash, "#/studies");
   for (const [filter, text, found] of [["Referrer", "weber", "Head"], ["Institution", "south", "Left knee"], ["Device", "room", "Head"]]) {
     await visit(page, "/studies");
     await click("More filters");

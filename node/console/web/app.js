@@ -6,7 +6,7 @@ import { fill, h } from "./lib/dom.js";
 import { icon } from "./lib/icons.js";
 import { language, t, useLanguage } from "./lib/language.js";
 import { failure, loading } from "./lib/load.js";
-import { here, href, match, resumePlace } from "./lib/route.js";
+import { arrive, here, href, match, resumePlace } from "./lib/route.js";
 import { access, accessChanged, may, refreshAccess } from "./lib/session.js";
 import { button, empty, linkButton, note, pageHeader, row } from "./lib/ui.js";
 import { pages } from "./pages.js";
@@ -165,6 +165,7 @@ async function render({ title, module, translated }, params) {
     const loaded = await import(`./pages/${module}.js`);
     if (signal.aborted) return;
     if (!translated) speak("en"); // only now, since translated pages share modules with this one
+    arrive();
     main.replaceChildren(h("div", { class: "stack" }, loaded.default({ params, query: here().query, signal })));
     scrollTo(0, 0);
     (/** @type {HTMLElement | null} */ (main.querySelector("[autofocus]")) ?? main).focus({ preventScroll: true });

@@ -5,7 +5,7 @@ import { sessionEnded } from "./lib/api.js";
 import { h } from "./lib/dom.js";
 import { t } from "./lib/language.js";
 import { loading, plainFailures } from "./lib/load.js";
-import { here } from "./lib/route.js";
+import { arrive, here } from "./lib/route.js";
 import { pinForm, refusalView } from "./link/gate.js";
 import { showLetterhead } from "./link/letterhead.js";
 import { currentLink, openLink } from "./link/session.js";
@@ -48,6 +48,7 @@ function replace(content) {
 function show({ opened, refusal }) {
   if (opened) {
     const visit = new AbortController();
+    arrive();
     replace(studiesView(opened, visit.signal));
     showing = visit;
   } else if (refusal.code === "pin") {

@@ -46,13 +46,27 @@ export function patientHref(id, issuer) {
   return href("/patient", { id, issuer });
 }
 
+/** The fragment that belongs to the page on the screen. */
+let drawnAt = "";
+
+/**
+ * Gives the present address to the page that is about to be drawn.
+ * @returns {void}
+ */
+export function arrive() {
+  drawnAt = location.hash;
+}
+
 /**
  * Records a page's filters in the URL, without drawing the page again or adding to the history.
+ * It does nothing while the user is on the way to another address.
  * @param {Query} query
  * @returns {void}
  */
 export function keepQuery(query) {
+  if (location.hash !== drawnAt) return;
   history.replaceState(history.state, "", href(here().path, query));
+  arrive();
 }
 
 const placeKey = "osteon-place";
