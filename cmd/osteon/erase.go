@@ -120,6 +120,9 @@ func nextOf(r admin.RequestRecord, s admin.Safeguards) string {
 	if r.Ends != nil {
 		until = "on " + r.Ends.Local().Format(time.DateTime)
 	}
+	if s.AwaitsClocks && (r.Ends == nil || r.Ends.Before(time.Now())) {
+		until = "once the ring trusts its clocks again (see osteon status)"
+	}
 	switch {
 	case r.State == "done" && r.Kind == "erase" && r.Kept > 0:
 		return fmt.Sprintf("%d studies erased, %d kept: %s", r.Erased, r.Kept, r.KeptWhy)

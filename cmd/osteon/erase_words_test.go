@@ -14,3 +14,10 @@ func TestErasureThatWaitsForTomorrow(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestErasureThatWaitsForTheClocks(t *testing.T) {
+	r := admin.RequestRecord{Request: admin.Request{Kind: "erase", Studies: []string{"1.2"}}, State: "approved"}
+	if got := nextOf(r, admin.Safeguards{AwaitsClocks: true}); !strings.Contains(got, "trusts its clocks") {
+		t.Error(got)
+	}
+}

@@ -102,6 +102,8 @@ type Safeguards struct {
 	Today     int             `json:"today"`
 	Approvers []string        `json:"approvers"`
 	Requests  []RequestRecord `json:"requests"` // the oldest first
+	// AwaitsClocks is set while a request waits for the ring to trust its clocks, as after a power cut.
+	AwaitsClocks bool `json:"awaits_clocks,omitempty"`
 }
 
 // decide runs act, tells the ring this node's time for any new delay, and reports the new state.
@@ -271,6 +273,7 @@ func (h *removalAPI) requests(c call) (s Safeguards, err error) {
 	s = Safeguards{
 		Ring: h.cat.RingTag(), Frozen: whenSet(g.Frozen), FrozenBy: g.FrozenBy, FrozenWhy: g.FrozenWhy,
 		Delay: config.Duration(g.Limits.Delay), PerDay: g.Limits.PerDay, Today: g.Spent, Approvers: []string{}, Requests: []RequestRecord{},
+		AwaitsClocks: h.member.Clocks().HoldUpRequests(c.ctx),
 	}
 	approvers, err := h.cat.Approvers(c.ctx)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 func examineTime(ctx context.Context, m *member.Member, note noting) {
 	st := m.Clocks().State()
 	if !st.IsSettled && st.IsCompared && !st.Trusted.IsZero() {
-		note("clock jump", worse(st.HasJumped || st.NeedsAdmin || st.Most.Sub(st.Trusted) > 24*time.Hour, false),
+		matters := st.HasJumped || st.NeedsAdmin || st.Most.Sub(st.Trusted) > 24*time.Hour || m.Clocks().HoldUpRequests(ctx)
+		note("clock jump", worse(matters, false),
 			"If the clocks are wrong, correct them. If they are right, run osteon clock confirm with today's date.",
 			"node %s finds that most clocks show %s, but the ring has counted up to %s; retention, erasures and the pruning of backups wait",
 			m.Self().Name, st.Most.UTC().Format(time.RFC3339), st.Trusted.UTC().Format(time.RFC3339))

@@ -127,6 +127,38 @@ func TestNothingExpiresWhenAllClocksJump(t *testing.T) {
 	}
 }
 
+func TestAnErasureThatWaitsAfterAPowerCutIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newScenario(t, 68, 1, 1, nil)
+		s.guard("a1", 0)
+		o, n := s.store("a1", false), s.node("a1")
+		time.Sleep(time.Minute)
+		n.Stop()
+		time.Sleep(2 * time.Hour)
+		n.Start()
+		s.ring.AwaitReady()
+		s.wantClockProblems()
+
+		if err := s.request("a1", catalog.Request{ID: [16]byte{1}, Kind: catalog.EraseStudies, Studies: []string{o.study}, Why: "test"}); err != nil {
+			t.Fatal(err)
+		}
+		s.wantClockProblems("clock jump")
+		if state, err := n.Node().Admin().Safeguards(t.Context(), socketCaller); err != nil || !state.AwaitsClocks {
+			t.Errorf("the list of requests does not name the clocks: %+v, %v", state, err)
+		}
+		s.wantReadable("a1", o)
+
+		if _, err := n.Node().Member().Clocks().Confirm(t.Context(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		s.wantClockProblems()
+		if r, err := n.Node().Catalog().Request(t.Context(), [16]byte{1}); err != nil || len(r.Erased) != 1 {
+			t.Errorf("after the confirmation, the request is %+v, %v; want its study erased", r, err)
+		}
+	})
+}
+
 func TestRingTimeOfAnEarlierReleaseRecovers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
