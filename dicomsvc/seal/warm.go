@@ -167,6 +167,8 @@ func (w *Warmer) Run(ctx context.Context) {
 	sifting.Go(func() { w.keepSifting(ctx) }) // ends with ctx
 	tick := time.NewTicker(warmRest)
 	defer tick.Stop()
+	var warned time.Time
+	failed := 0 // since the last warning
 	for {
 		select {
 		case <-ctx.Done():
@@ -177,8 +179,12 @@ func (w *Warmer) Run(ctx context.Context) {
 		for study := w.next(); study != "" && ctx.Err() == nil; study = w.next() {
 			err := w.bring(ctx, study)
 			w.ended(study, err)
-			if err != nil && ctx.Err() == nil {
-				w.cfg.Log.Warn("study only partly cached", "err", err)
+			if err == nil || ctx.Err() != nil {
+				continue
+			}
+			if failed++; w.cfg.Now().Sub(warned).Abs() >= warmWarnEvery {
+				w.cfg.Log.Warn("study only partly cached", "err", err, "failures", failed)
+				warned, failed = w.cfg.Now(), 0
 			}
 		}
 	}

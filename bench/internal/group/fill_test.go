@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -56,6 +57,18 @@ func TestNodesServeAFilledRing(t *testing.T) {
 		}
 		for _, n := range r.Nodes() {
 			checkServed(t, n.Node(), a)
+		}
+		for i := range 20 {
+			if _, err := r.Node("a1").Node().Archive().Warmer().Warm(t.Context(), a.Study(i).UID); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(10 * time.Second)
+		var log strings.Builder
+		if err := r.WriteLog(&log); err != nil {
+			t.Fatal(err)
+		} else if n := strings.Count(log.String(), "study only partly cached"); n < 1 || n > len(r.Nodes()) {
+			t.Errorf("the log has %d warnings about studies without shards, want at most one of each node", n)
 		}
 		if err := fill(); !errors.Is(err, catalog.ErrNotEmpty) {
 			t.Errorf("a second fill: got %v, want ErrNotEmpty", err)
