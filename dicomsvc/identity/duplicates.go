@@ -197,10 +197,23 @@ func (f *finder) isFirstOfGroups(ctx context.Context, pair [2]catalog.PatientKey
 		one, other = other, one
 	}
 	for i := 0; i < len(one) && len(other) > 1; i++ {
+		// The search for proposals reads all namesakes, so it follows the comparison of the two groups.
+		var earlier [][2]catalog.PatientKey
+		for _, key := range other {
+			if comparePairs(pairOf(one[i], key), pair) >= 0 {
+				continue
+			}
+			if p, isLikely, err := f.compare(ctx, one[i], key, 1); err != nil {
+				return false, err
+			} else if isLikely {
+				earlier = append(earlier, p.patients)
+			}
+		}
+		if earlier == nil {
+			continue
+		}
 		list, err := f.proposalsFor(ctx, one[i])
-		if err != nil || slices.ContainsFunc(list, func(p proposal) bool {
-			return (slices.Contains(other, p.patients[0]) || slices.Contains(other, p.patients[1])) && slices.CompareFunc(p.patients[:], pair[:], compare) < 0
-		}) {
+		if err != nil || slices.ContainsFunc(list, func(p proposal) bool { return slices.Contains(earlier, p.patients) }) {
 			return false, err
 		}
 	}

@@ -273,6 +273,42 @@ func (f *finder) marked(ctx context.Context, after string) iter.Seq2[placed, err
 	}
 }
 
+// placesAmong returns what marked yields about some patients. See Register.DuplicatesAmong.
+func (f *finder) placesAmong(ctx context.Context, patients []catalog.PatientKey) (list []placed, _ error) {
+	if len(patients) == 0 {
+		return nil, nil
+	}
+	unmarked, err1 := f.unmarked(ctx)
+	places, err2 := f.placesAround(ctx, unmarked)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	wanted := map[catalog.PatientKey]bool{}
+	for _, key := range patients {
+		wanted[key] = true
+		for mark, err := range doubts.FindID(ctx, f.cfg.Ring.Records(), key.ID+`\`) {
+			if err != nil {
+				return nil, err
+			}
+			if mark.Kind != markPair {
+				continue
+			}
+			pair := [2]catalog.PatientKey(mark.Patients)
+			if _, isFresh := places[pair]; !isFresh {
+				places[pair] = mark.Mark
+			}
+		}
+	}
+	isWanted := func(key catalog.PatientKey) bool { return wanted[key] || wanted[catalog.PatientKey{ID: key.ID}] }
+	for pair, index := range places {
+		if index != "" && slices.ContainsFunc(pair[:], isWanted) {
+			list = append(list, placed{pair, index})
+		}
+	}
+	slices.SortFunc(list, func(a, b placed) int { return cmp.Compare(a.index, b.index) })
+	return list, nil
+}
+
 // confirm compares a marked pair again. The check removes a mark that no longer holds.
 func (f *finder) confirm(ctx context.Context, m placed) (d Doubt, holds bool, err error) {
 	p, holds, err := f.compare(ctx, m.patients[0], m.patients[1], 1)

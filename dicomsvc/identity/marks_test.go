@@ -115,7 +115,11 @@ func TestMarkedDuplicatesEqualAScanOfAllPatients(t *testing.T) {
 			for _, when := range []string{"before", "after"} {
 				var want []string
 				for n := range 8 {
-					want = append(want, c.ids(Register{c.s}.DuplicatesOf(ctx, numbered(n)))...)
+					own := c.ids(Register{c.s}.DuplicatesOf(ctx, numbered(n)))
+					if got := c.ids(Register{c.s}.DuplicatesAmong(ctx, []catalog.PatientKey{numbered(n)})); !slices.Equal(got, own) {
+						t.Fatalf("seed %d, step %d, %s the check: patient %d has %v, want %v", seed, step, when, n, got, own)
+					}
+					want = append(want, own...)
 				}
 				want = slices.Compact(slices.Sorted(slices.Values(want)))
 				if open = c.ids(c.s.Doubts(ctx, curator)); !slices.Equal(open, want) {
@@ -149,5 +153,29 @@ func TestAListOfDuplicatesReadsNoDecidedPairs(t *testing.T) {
 	}
 	if few, many := rowsWith(3), rowsWith(30); many > few {
 		t.Errorf("a list reads %d rows with 30 pairs, and %d with 3", many, few)
+	}
+}
+
+func TestAListOfDuplicatesReadsNoNamesakesOfALinkedPatient(t *testing.T) {
+	c, ctx := newClinic(t), t.Context()
+	c.must(nil, c.s.propose(ctx, setting.Edition.Put(catalog.EditionVerdicts)))
+	for n := range 3 {
+		c.store(n, "Nordheim^Nina", "19600405")
+	}
+	c.must(c.s.Link(ctx, curator, Change{Patient: numbered(1), Other: numbered(2)}))
+	rowsWith := func(patients int) int64 {
+		for n := c.studies; n < patients; n++ {
+			c.store(n, "Nordheim^Nina", time.Date(1965+n, 4, 5+3*n, 0, 0, 0, 0, time.UTC).Format("20060102"))
+		}
+		c.index()
+		c.must(nil, c.s.Check(ctx))
+		before := catalog.RowsRead(c.cat)
+		if open := c.ids(c.s.Doubts(ctx, curator)); len(open) != 1 {
+			t.Fatalf("got the questions %v, want one", open)
+		}
+		return catalog.RowsRead(c.cat) - before
+	}
+	if few, many := rowsWith(5), rowsWith(40); many > few {
+		t.Errorf("a list reads %d rows with 40 namesakes, and %d with 5", many, few)
 	}
 }

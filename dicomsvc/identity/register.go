@@ -65,6 +65,26 @@ func (r Register) Duplicates(ctx context.Context, after string, wants func([2]ca
 	}
 }
 
+// DuplicatesAmong returns those of Duplicates that name one of some patients. A patient without an
+// issuer stands for all who have that ID. Unlike DuplicatesOf, it reads no namesakes.
+func (r Register) DuplicatesAmong(ctx context.Context, patients []catalog.PatientKey) (list []Doubt, _ error) {
+	f := r.Service.finder()
+	places, err := f.placesAmong(ctx, patients)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range places {
+		d, holds, err := f.confirm(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		if d.Place = m.index; holds {
+			list = append(list, d)
+		}
+	}
+	return list, nil
+}
+
 // DuplicatesOf returns the open likely duplicates of one patient.
 func (r Register) DuplicatesOf(ctx context.Context, key catalog.PatientKey) (list []Doubt, err error) {
 	f := r.Service.finder()

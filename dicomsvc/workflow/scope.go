@@ -25,6 +25,8 @@ type scope struct {
 	issuer string
 	// byID is set if the present Patient ID must be one of issuer.
 	byID bool
+	// ids, unless empty, are Patient IDs by which the index chooses the worklist's candidates.
+	ids []string
 	// readMax, unless zero, bounds the entries that the call reads.
 	read, readMax int
 }

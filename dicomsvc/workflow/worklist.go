@@ -117,6 +117,9 @@ func (svc *Service) worklistEntry(ctx context.Context, waiting map[catalog.StepI
 
 func (svc *Service) worklist(ctx context.Context, s *scope, keys []catalog.Key, how catalog.Extended, yield func(*dicom.Dataset) bool) error {
 	asked := keys
+	if len(s.ids) > 0 {
+		asked = []catalog.Key{{Tag: dicom.PatientID, Values: s.ids}}
+	}
 	keys, statusKeys, date := splitWorklistKeys(keys)
 	keys, period := splitPeriod(withoutPlaceholders(keys))
 	keys, byPatient, err := s.splitPatient(keys, how, selectsEntry)

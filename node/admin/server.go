@@ -180,7 +180,7 @@ func New(cfg Config) *Server {
 	h.fix.trail = h.trail
 	h.fix.desk = desk.New(desk.Config{
 		Catalog: m.Catalog(), Guard: cfg.Guard, Query: cfg.Query, Curate: cfg.Curate, Identities: cfg.Identities,
-		Expected: cfg.Workflow.ExpectedPatients, Now: env.Now, Rand: env.Rand,
+		Expected: cfg.Workflow.SomeExpectedPatients, Now: env.Now, Rand: env.Rand,
 	})
 	h.setup = &setupAPI{tokens: h.token, ports: cfg.Addresses}
 	h.restore = &restoreAPI{cfg.Restorer}

@@ -38,6 +38,7 @@ func ask(t *testing.T, n *nodetest.Node, from, to int) {
 			SOPInstanceUID: uid + ".1.1", SeriesInstanceUID: uid + ".1", StudyInstanceUID: uid, Size: 100, ReceivedAt: time.Now(),
 			SOPClassUID: "1.2.840.10008.5.1.4.1.1.2", TransferSyntaxUID: dicom.ExplicitVRLittleEndian,
 			PatientKey: catalog.PatientKey{ID: fmt.Sprint("P", i/2)}, PatientAttributes: must(who.Encode(nil, dicom.ExplicitVRLittleEndian)),
+			StudyAttributes: must(dicom.ItemWith(dicom.StudyDate, "19990101").Encode(nil, dicom.ExplicitVRLittleEndian)),
 		}
 		in.Version = catalog.VersionOf(in.SOPInstanceUID, in.TransferSyntaxUID, in.Digest)
 		items = append(items, catalog.AddItem{Instance: in, Holders: []place.NodeID{{1}, {2}}})
@@ -99,6 +100,46 @@ func TestAPageAndAnAnswerReadNoMoreRowsWithManyQuestions(t *testing.T) {
 		ask(t, n, 300, *many)
 		if got := measure(*many); got[0] > few[0]*5/4 || got[1] > few[1]*5/4 {
 			t.Errorf("pages and answers read %v rows with %d open, and %v with 300", got, *many, few)
+		}
+	})
+}
+
+func TestAPageReadsNoMoreRowsWithALongWorklist(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := nodetest.New(t, nodetest.Config{Configure: func(_ string, c *config.Config) {
+			c.Seal.Quiet, c.Seal.Old = config.Duration(24*time.Hour), config.Duration(24*time.Hour) // the images do not exist
+		}})
+		defer ring.Close()
+		n := ring.Found("a1", "a")
+		ring.AwaitReady()
+		by, cat := catalog.Principal{Kind: catalog.PrincipalSystem}, n.Node().Catalog()
+		order := func(id, date string) {
+			entry := dicom.ItemWith(dicom.PatientID, id, dicom.PatientName, "OAK^OLIVE")
+			dicom.SetItems(entry, dicom.ScheduledProcedureStepSequence, dicom.ItemWith(dicom.Modality, "CT",
+				dicom.ScheduledStationAETitle, "CT1", dicom.ScheduledProcedureStepStartDate, date, dicom.ScheduledProcedureStepStartTime, "08"))
+			if _, _, err := n.Node().Archive().Workflow().PutWorklistItem(t.Context(), by, entry); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ask(t, n, 0, 3)
+		order("P1", "20000301") // the last on the worklist
+		orders := 0
+		rowsWith := func(entries int) int64 {
+			for ; orders < entries; orders++ {
+				order(fmt.Sprint("W", orders), "20000201")
+			}
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			before := catalog.RowsRead(cat)
+			list := must(n.Node().Admin().Desk().Page(t.Context(), by, desk.Filter{}, "", 50)).Questions
+			if len(list) < 3 || !list[0].InCare || list[0].Descriptions[0].ID != "P1" || list[1].InCare {
+				t.Errorf("with %d entries, P1 is not the first question and alone in care: %+v", entries, list)
+			}
+			return catalog.RowsRead(cat) - before
+		}
+		rowsWith(10)
+		if few, many := rowsWith(250), rowsWith(500); many > few {
+			t.Errorf("a page reads %d rows with 500 entries on the worklist, and %d with 250", many, few)
 		}
 	})
 }

@@ -27,8 +27,8 @@ type Config struct {
 	Query      *query.Service
 	Curate     *curate.Service
 	Identities *identity.Service
-	// Expected returns the patients on the worklist.
-	Expected func(context.Context) ([]catalog.PatientKey, error)
+	// Expected is workflow.Service.SomeExpectedPatients.
+	Expected func(ctx context.Context, ids []string, limit int) ([]catalog.PatientKey, error)
 	Now      func() time.Time
 	Rand     io.Reader
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -73,6 +74,7 @@ type lister struct {
 	matcher
 	call     *access.Call
 	size     int
+	since    string                      // the day from which an exam puts its patient in care
 	expected map[catalog.PatientKey]bool // without issuers, because an order often has none
 	page     Page
 	last     string // the cursor after the page's last question
@@ -101,14 +103,39 @@ func (d *Desk) Page(ctx context.Context, p catalog.Principal, f Filter, cursor s
 		return Page{}, badRequest(fmt.Sprintf("give a limit from 1 to %d, and the cursor of the page before or none", PageMax))
 	}
 	d.register.Update(ctx)
-	expected, err := d.cfg.Expected(ctx)
-	for _, key := range expected {
-		l.expected[catalog.PatientKey{ID: key.ID}] = true
-	}
+	l.since = d.cfg.Now().AddDate(0, 0, -careDays).Format(dayLayout)
+	expected, err := l.readWorklist(ctx)
 	if err = cmp.Or(err, l.addOpen(ctx, section, place)); err == nil && l.page.Next == "" && l.wantsDuplicates() {
-		err = l.addDuplicates(ctx, section, place, expected[:min(len(expected), expectedMax)])
+		err = l.addDuplicates(ctx, section, place, expected)
 	}
 	return l.page, err
+}
+
+// readWorklist fills l.expected, and returns the first patients on the worklist. If that has more
+// patients than the questions have, it looks these up instead of reading on.
+func (l *lister) readWorklist(ctx context.Context) ([]catalog.PatientKey, error) {
+	var ids []string
+	if err := l.use(ctx, func(x *index) {
+		for _, q := range x.sorted {
+			for _, p := range q.patients {
+				if p.exam < l.since && p.key.ID != "" {
+					ids = append(ids, p.key.ID)
+				}
+			}
+		}
+	}); err != nil {
+		return nil, err
+	}
+	limit := max(expectedMax, len(ids))
+	first, err := l.cfg.Expected(ctx, nil, limit)
+	var later []catalog.PatientKey
+	if len(first) == limit && len(ids) > 0 && err == nil {
+		later, err = l.cfg.Expected(ctx, ids, math.MaxInt)
+	}
+	for _, key := range slices.Concat(first, later) {
+		l.expected[catalog.PatientKey{ID: key.ID}] = true
+	}
+	return first[:min(len(first), expectedMax)], err
 }
 
 // badRequest is status.ErrMalformed without its text, which speaks of a DICOM object.
@@ -125,8 +152,7 @@ func (l *lister) addOpen(ctx context.Context, section int, place string) error {
 		last = &question{at: time.Unix(0, nanos), entries: []*entry{{id: id}}}
 	}
 	var found [others + 1][][]*entry
-	since := l.cfg.Now().AddDate(0, 0, -careDays).Format(dayLayout)
-	isInCare := func(p *patient) bool { return p.exam >= since || l.expected[catalog.PatientKey{ID: p.key.ID}] }
+	isInCare := func(p *patient) bool { return p.exam >= l.since || l.expected[catalog.PatientKey{ID: p.key.ID}] }
 	err := l.use(ctx, func(x *index) {
 		before := x.place(last)
 		for i, q := range slices.Backward(x.sorted) {
@@ -278,28 +304,15 @@ var errNotOpen = fmt.Errorf("%w: quality control has no such open question; see 
 // addDuplicates adds those of the patients on the worklist, and then the others.
 func (l *lister) addDuplicates(ctx context.Context, section int, place string, expected []catalog.PatientKey) error {
 	l.cfg.Curate.RaiseQuestions(ctx)
-	var first []identity.Doubt
-	listed := map[string]bool{}
-	for _, ordered := range expected {
-		keys, err := l.cfg.Identities.WithID(ctx, ordered.ID)
-		for i := 0; i < len(keys) && err == nil; i++ {
-			var list []identity.Doubt
-			if ordered.Issuer == "" || ordered == keys[i] {
-				list, err = l.register.DuplicatesOf(ctx, keys[i])
-			}
-			for _, d := range list {
-				if !listed[d.ID] && (section < expectedDuplicates || section == expectedDuplicates && d.Place > place) {
-					first = append(first, d)
-				}
-				listed[d.ID] = true
-			}
-		}
-		if err != nil {
-			return err
-		}
+	first, err := l.register.DuplicatesAmong(ctx, expected)
+	if err != nil {
+		return err
 	}
-	slices.SortFunc(first, func(a, b identity.Doubt) int { return cmp.Compare(a.Place, b.Place) })
+	listed := map[string]bool{}
 	for _, d := range first {
+		if listed[d.ID] = true; section > expectedDuplicates || section == expectedDuplicates && d.Place <= place {
+			continue
+		}
 		if hasRoom, err := l.addDuplicate(ctx, d, expectedDuplicates); !hasRoom {
 			return err
 		}
