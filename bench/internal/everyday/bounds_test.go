@@ -26,6 +26,9 @@ var boundedGrowth = map[string]int{
 	"console: name":       290,
 	"QIDO-RS: fuzzy name": 385,
 
+	// It reads the first 200 patients of the worklist.
+	"quality control: a page": 618,
+
 	// These read a dictionary, which has each word of a name or each referrer only once.
 	"QIDO-RS: part of a name": 642,
 	"console: no match":       564,

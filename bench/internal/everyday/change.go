@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"osteon/bench/internal/group"
 	"osteon/dicomsvc/dicom"
@@ -40,6 +41,10 @@ func (c *Client) next() int {
 // Prepare registers the HL7 sender, Peer and two approvers, ends the delay of erasures, and queues
 // one study of each round for Peer. It also corrects a study, because reads take a shortcut until then.
 func (c *Client) Prepare(ctx context.Context) error {
+	// The nodes were off while the archive was generated, and would delete nothing for as long again.
+	if err := c.Call(ctx, "/v1/clock/confirm", admin.ConfirmedTime{Time: time.Now()}, nil); err != nil {
+		return err
+	}
 	sender := inbox.Sender{
 		Name: group.Sender, Application: group.Sender, Issuer: group.Issuers[0], Issuers: group.Issuers[1:],
 	}
@@ -146,10 +151,13 @@ func (c *Client) sendHL7(ctx context.Context, kind string, p group.Patient, segm
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	id := fmt.Sprint("BENCH", c.next())
+	// The patient gains a given name. To replace one would describe a twin, and raise a question.
+	alphabetic, _, _ := strings.Cut(p.Name, "=")
+	middle := strings.TrimSpace(strings.Split(alphabetic+"^", "^")[2] + " Renamed")
 	segments = append([]string{
 		fmt.Sprintf(`MSH|^~\&|%s||OSTEON||%s||%s|%s|P|2.5.1||||||UNICODE UTF-8`,
 			group.Sender, c.cfg.Archive.Now.Format("20060102150405-0700"), kind, id),
-		fmt.Sprintf("PID|||%s||%s^%s^Renamed||%s|%s", qualified(p), p.Family, p.Given, p.BirthDate, p.Sex),
+		fmt.Sprintf("PID|||%s||%s^%s^%s||%s|%s", qualified(p), p.Family, p.Given, middle, p.BirthDate, p.Sex),
 	}, segments...)
 	if err := hl7.WriteFrame(conn, []byte(strings.Join(segments, "\r"))); err != nil {
 		return err

@@ -93,6 +93,7 @@ var Requests = []Request{
 	{"HL7 log: type", Page, hl7Log("type=ORM^O01", placedOrder)},
 	{"HL7 log: control ID", Page, hl7Log("control-id={message}", theMessage)},
 
+	{"quality control: a page", Page, shows("/v1/search/questions", fields{}, `"total"`)},
 	{"quality control: questions", Page, questions},
 	{"quality control: history", Page, shows("/v1/corrections?page-size=50", nil, `"study correct"`)},
 	{"shared links", Page, get(links, 1, "/v1/shares", "page-size=50", all)},
