@@ -120,9 +120,6 @@ func nextOf(r admin.RequestRecord, s admin.Safeguards) string {
 	if r.Ends != nil {
 		until = "on " + r.Ends.Local().Format(time.DateTime)
 	}
-	if s.AwaitsClocks && (r.Ends == nil || r.Ends.Before(time.Now())) {
-		until = "once the ring trusts its clocks again (see osteon status)"
-	}
 	switch {
 	case r.State == "done" && r.Kind == "erase" && r.Kept > 0:
 		return fmt.Sprintf("%d studies erased, %d kept: %s", r.Erased, r.Kept, r.KeptWhy)
@@ -130,6 +127,8 @@ func nextOf(r admin.RequestRecord, s admin.Safeguards) string {
 		return fmt.Sprintf("%d studies erased", r.Erased)
 	case r.State == "approved" && s.Frozen != nil:
 		return "approved; nothing happens while the ring is frozen"
+	case r.AwaitsClocks:
+		return r.State + "; its delay cannot begin or end until the ring trusts its clocks (see osteon status)"
 	case r.State == "approved" && r.Erased > 0:
 		return fmt.Sprintf("%d studies erased, %d wait: the ring deletes %d a day (osteon erase limits)", r.Erased, len(r.Studies), s.PerDay)
 	case r.State == "approved":

@@ -16,8 +16,8 @@ func TestErasureThatWaitsForTomorrow(t *testing.T) {
 }
 
 func TestErasureThatWaitsForTheClocks(t *testing.T) {
-	r := admin.RequestRecord{Request: admin.Request{Kind: "erase", Studies: []string{"1.2"}}, State: "approved"}
-	if got := nextOf(r, admin.Safeguards{AwaitsClocks: true}); !strings.Contains(got, "trusts its clocks") {
+	r := admin.RequestRecord{Request: admin.Request{Kind: "erase", Studies: []string{"1.2"}}, State: "approved", AwaitsClocks: true}
+	if got := nextOf(r, admin.Safeguards{}); !strings.Contains(got, "trusts its clocks") {
 		t.Error(got)
 	}
 }

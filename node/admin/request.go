@@ -75,6 +75,9 @@ type RequestRecord struct {
 	Ends      *time.Time `json:"ends,omitempty"`
 	Ended     *time.Time `json:"ended,omitempty"`
 
+	// AwaitsClocks is set while the delay waits for the ring to trust its clocks, as after a power cut.
+	AwaitsClocks bool `json:"awaits_clocks,omitempty"`
+
 	// ToSign is what the approvers sign. It is set while the request is open.
 	ToSign string `json:"to_sign,omitempty"`
 
@@ -102,8 +105,6 @@ type Safeguards struct {
 	Today     int             `json:"today"`
 	Approvers []string        `json:"approvers"`
 	Requests  []RequestRecord `json:"requests"` // the oldest first
-	// AwaitsClocks is set while a request waits for the ring to trust its clocks, as after a power cut.
-	AwaitsClocks bool `json:"awaits_clocks,omitempty"`
 }
 
 // decide runs act, tells the ring this node's time for any new delay, and reports the new state.
@@ -273,7 +274,6 @@ func (h *removalAPI) requests(c call) (s Safeguards, err error) {
 	s = Safeguards{
 		Ring: h.cat.RingTag(), Frozen: whenSet(g.Frozen), FrozenBy: g.FrozenBy, FrozenWhy: g.FrozenWhy,
 		Delay: config.Duration(g.Limits.Delay), PerDay: g.Limits.PerDay, Today: g.Spent, Approvers: []string{}, Requests: []RequestRecord{},
-		AwaitsClocks: h.member.Clocks().HoldUpRequests(c.ctx),
 	}
 	approvers, err := h.cat.Approvers(c.ctx)
 	if err != nil {
@@ -317,7 +317,7 @@ func (h *removalAPI) requestRecord(r *catalog.RequestRecord) RequestRecord {
 		out.ToSign = string(r.Text(h.cat.RingTag()))
 	}
 	if r.Ended.IsZero() {
-		out.Ends = whenSet(r.Ends)
+		out.Ends, out.AwaitsClocks = whenSet(r.Ends), h.member.Clocks().HoldUp(r)
 	}
 	for _, a := range r.Approvals {
 		out.Approvals = append(out.Approvals, a.Approver)

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"osteon/node/member"
@@ -13,7 +14,9 @@ import (
 func examineTime(ctx context.Context, m *member.Member, note noting) {
 	st := m.Clocks().State()
 	if !st.IsSettled && st.IsCompared && !st.Trusted.IsZero() {
-		matters := st.HasJumped || st.NeedsAdmin || st.Most.Sub(st.Trusted) > 24*time.Hour || m.Clocks().HoldUpRequests(ctx)
+		requests, _ := m.Catalog().Requests(ctx) // the catalog reports its own damage
+		matters := st.HasJumped || st.NeedsAdmin || st.Most.Sub(st.Trusted) > 24*time.Hour ||
+			slices.ContainsFunc(requests, m.Clocks().HoldUp)
 		note("clock jump", worse(matters, false),
 			"If the clocks are wrong, correct them. If they are right, run osteon clock confirm with today's date.",
 			"node %s finds that most clocks show %s, but the ring has counted up to %s; retention, erasures and the pruning of backups wait",

@@ -80,15 +80,12 @@ func (cl *Clocks) IsBehind() bool {
 	return cl.m.env.Now().Before(cl.m.link.CertificateExpiry().Add(-CertificateValidity - 24*time.Hour))
 }
 
-// HoldUpRequests reports whether the delay of a request cannot begin or end, because this node does
-// not trust the clocks yet.
-func (cl *Clocks) HoldUpRequests(ctx context.Context) bool {
-	if st := cl.State(); st.IsSettled || !st.IsCompared {
-		return false
-	}
-	open, _ := cl.m.cat.OpenRequests(ctx) // the catalog reports its own damage
-	wanted, _ := cl.m.cat.ClockWanted(ctx, cl.m.id.Node, cl.m.env.Now())
-	return open > 0 && wanted
+// HoldUp reports whether the delay of a request cannot begin or end, because this node does not
+// trust the clocks yet.
+func (cl *Clocks) HoldUp(r *catalog.RequestRecord) bool {
+	st := cl.State()
+	hasDelay := r.State == catalog.RequestApproved || r.State == catalog.RequestOpen && r.Kind == catalog.AdmitApprover
+	return st.IsCompared && !st.IsSettled && hasDelay && !r.Ends.After(st.Most)
 }
 
 // Report tells the ring this node's time, if a delay is waiting for it and the time is trusted.

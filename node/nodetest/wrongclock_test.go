@@ -138,14 +138,24 @@ func TestAnErasureThatWaitsAfterAPowerCutIsReported(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		n.Start()
 		s.ring.AwaitReady()
+		unsigned := catalog.Request{ID: [16]byte{2}, Kind: catalog.SetLimits, Limits: catalog.Limits{PerDay: 5}, Why: "test"}
+		if err := n.Node().Archive().Request(t.Context(), personPrincipal, unsigned); err != nil {
+			t.Fatal(err)
+		}
 		s.wantClockProblems()
 
 		if err := s.request("a1", catalog.Request{ID: [16]byte{1}, Kind: catalog.EraseStudies, Studies: []string{o.study}, Why: "test"}); err != nil {
 			t.Fatal(err)
 		}
 		s.wantClockProblems("clock jump")
-		if state, err := n.Node().Admin().Safeguards(t.Context(), socketCaller); err != nil || !state.AwaitsClocks {
-			t.Errorf("the list of requests does not name the clocks: %+v, %v", state, err)
+		state, err := n.Node().Admin().Safeguards(t.Context(), socketCaller)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range state.Requests {
+			if r.AwaitsClocks != (r.Kind == "erase") {
+				t.Errorf("only the erasure awaits the clocks, but a request is %+v", r)
+			}
 		}
 		s.wantReadable("a1", o)
 

@@ -67,6 +67,7 @@ export function requestCard(request, approvers, reload) {
     button("Withdraw", async () => await withdraw() && reload(), { kind: "small" }));
   return Object.assign(card({ title: titleOf(request), actions },
     h("p", null, state === "open" ? "A change waits for approval. " : "An approved change waits for its delay. ",
+      request.awaits_clocks && "The delay cannot begin or end until the ring trusts its clocks; see Overview. ",
       state === "open" && approvers.length < 2 && "The ring has fewer than two approvers; name more in the checklist."),
     changedRules(request),
     facts([
