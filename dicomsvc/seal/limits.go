@@ -83,7 +83,8 @@ const (
 	warmRest       = 30 * time.Second
 	warmPart       = 20
 	warmStudiesMax = 10000
-	// warmWarnEvery spaces the warnings about studies that did not arrive. An island has thousands.
+	// warmWarnEvery spaces the warnings about studies that did not arrive. A site that is cut off can
+	// fail to fetch thousands.
 	warmWarnEvery = time.Minute
 	// siftEvery is the least time between two comparisons of the read cache with the catalog, and
 	// siftRest how many times as long they are apart while nothing is deleted.

@@ -168,7 +168,6 @@ func (w *Warmer) Run(ctx context.Context) {
 	tick := time.NewTicker(warmRest)
 	defer tick.Stop()
 	var warned time.Time
-	failed := 0 // since the last warning
 	for {
 		select {
 		case <-ctx.Done():
@@ -179,12 +178,9 @@ func (w *Warmer) Run(ctx context.Context) {
 		for study := w.next(); study != "" && ctx.Err() == nil; study = w.next() {
 			err := w.bring(ctx, study)
 			w.ended(study, err)
-			if err == nil || ctx.Err() != nil {
-				continue
-			}
-			if failed++; w.cfg.Now().Sub(warned).Abs() >= warmWarnEvery {
-				w.cfg.Log.Warn("study only partly cached", "err", err, "failures", failed)
-				warned, failed = w.cfg.Now(), 0
+			if now := w.cfg.Now(); err != nil && ctx.Err() == nil && now.Sub(warned).Abs() >= warmWarnEvery {
+				w.cfg.Log.Warn("study only partly cached; further ones are not logged for a minute", "err", err)
+				warned = now
 			}
 		}
 	}
