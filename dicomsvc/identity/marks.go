@@ -273,19 +273,52 @@ func (f *finder) marked(ctx context.Context, after string) iter.Seq2[placed, err
 	}
 }
 
-// placesAmong returns what marked yields about some patients. See Register.DuplicatesAmong.
+// placesAmong returns the open proposals for Register.DuplicatesAmong, in their order.
 func (f *finder) placesAmong(ctx context.Context, patients []catalog.PatientKey) (list []placed, _ error) {
-	if len(patients) == 0 {
-		return nil, nil
+	saved, err := f.cfg.Catalog.Checked(ctx)
+	if len(patients) == 0 || err != nil {
+		return nil, err
 	}
+	find := f.searchedPlaces
+	if saved.Walk == 0 && f.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+		find = f.markedPlaces
+	}
+	places, err := find(ctx, patients)
+	wanted := map[catalog.PatientKey]bool{}
+	for _, key := range patients {
+		wanted[key] = true
+	}
+	isWanted := func(key catalog.PatientKey) bool { return wanted[key] || wanted[catalog.PatientKey{ID: key.ID}] }
+	for pair, index := range places {
+		if index != "" && slices.ContainsFunc(pair[:], isWanted) {
+			list = append(list, placed{pair, index})
+		}
+	}
+	slices.SortFunc(list, func(a, b placed) int { return cmp.Compare(a.index, b.index) })
+	return list, err
+}
+
+// searchedPlaces is placesAround for all who have the ID of one of some patients.
+func (f *finder) searchedPlaces(ctx context.Context, patients []catalog.PatientKey) (map[[2]catalog.PatientKey]string, error) {
+	var all []catalog.PatientKey
+	for _, key := range patients {
+		keys, err := f.WithID(ctx, key.ID)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, keys...)
+	}
+	return f.placesAround(ctx, all)
+}
+
+// markedPlaces replaces searchedPlaces once every open pair has a mark, or awaits the next check.
+func (f *finder) markedPlaces(ctx context.Context, patients []catalog.PatientKey) (map[[2]catalog.PatientKey]string, error) {
 	unmarked, err1 := f.unmarked(ctx)
 	places, err2 := f.placesAround(ctx, unmarked)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	wanted := map[catalog.PatientKey]bool{}
 	for _, key := range patients {
-		wanted[key] = true
 		for mark, err := range doubts.FindID(ctx, f.cfg.Ring.Records(), key.ID+`\`) {
 			if err != nil {
 				return nil, err
@@ -299,14 +332,7 @@ func (f *finder) placesAmong(ctx context.Context, patients []catalog.PatientKey)
 			}
 		}
 	}
-	isWanted := func(key catalog.PatientKey) bool { return wanted[key] || wanted[catalog.PatientKey{ID: key.ID}] }
-	for pair, index := range places {
-		if index != "" && slices.ContainsFunc(pair[:], isWanted) {
-			list = append(list, placed{pair, index})
-		}
-	}
-	slices.SortFunc(list, func(a, b placed) int { return cmp.Compare(a.index, b.index) })
-	return list, nil
+	return places, nil
 }
 
 // confirm compares a marked pair again. The check removes a mark that no longer holds.

@@ -45,7 +45,12 @@ func (c *clinic) must(_ any, err error) {
 
 func newClinic(t *testing.T) *clinic {
 	mac := func(label string, parts ...[]byte) [32]byte { return sha256.Sum256(fmt.Append(nil, label, parts)) }
-	cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: mac, Now: time.Now, CacheBytes: 1})
+	var cat *catalog.Catalog
+	edition := func() int {
+		n, _ := setting.Edition.Get(cat)
+		return max(n, catalog.EditionIdentity)
+	}
+	cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: mac, Now: time.Now, CacheBytes: 1, Edition: edition})
 	c, log, self := &clinic{T: t, cat: cat}, slog.New(slog.DiscardHandler), place.NodeID{1}
 	c.must(nil, err)
 	t.Cleanup(func() { c.must(nil, cat.Close()) })
@@ -177,5 +182,21 @@ func TestAListOfDuplicatesReadsNoNamesakesOfALinkedPatient(t *testing.T) {
 	}
 	if few, many := rowsWith(5), rowsWith(40); many > few {
 		t.Errorf("a list reads %d rows with 40 namesakes, and %d with 5", many, few)
+	}
+}
+
+func TestAPatientsDuplicateIsFoundBeforePairsAreMarked(t *testing.T) {
+	c, ctx := newClinic(t), t.Context()
+	var all []catalog.PatientKey
+	const pairs = proposalsListedMax + 50
+	for n := range 2 * pairs {
+		born := time.Date(1930, 4, 5+97*(n/2), 0, 0, 0, 0, time.UTC).Format("20060102")
+		c.store(n, fmt.Sprintf("Nord%c%c^Nina", 'a'+n/2%26, 'a'+n/52), born)
+		all = append(all, numbered(n))
+	}
+	c.index()
+	c.must(nil, c.s.Check(ctx))
+	if got := c.ids(Register{c.s}.DuplicatesAmong(ctx, all)); len(got) != pairs {
+		t.Errorf("got %d questions, want %d", len(got), pairs)
 	}
 }

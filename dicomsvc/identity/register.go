@@ -65,8 +65,9 @@ func (r Register) Duplicates(ctx context.Context, after string, wants func([2]ca
 	}
 }
 
-// DuplicatesAmong returns those of Duplicates that name one of some patients. A patient without an
-// issuer stands for all who have that ID. Unlike DuplicatesOf, it reads no namesakes.
+// DuplicatesAmong returns the open likely duplicates of some patients, in the order of Duplicates. A
+// patient without an issuer stands for all who have that ID. It reads the marks once these are
+// complete, because a search reads all of a patient's namesakes.
 func (r Register) DuplicatesAmong(ctx context.Context, patients []catalog.PatientKey) (list []Doubt, _ error) {
 	f := r.Service.finder()
 	places, err := f.placesAmong(ctx, patients)

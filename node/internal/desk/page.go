@@ -24,6 +24,8 @@ const (
 	careDays = 7
 	// expectedMax bounds the patients on the worklist whose duplicates a page looks for.
 	expectedMax = 200
+	// lookupsPerEntry is about how many patients are looked up on the worklist while one entry is read.
+	lookupsPerEntry = 8
 )
 
 // The sections of the list, in their order. A cursor begins with one.
@@ -111,22 +113,20 @@ func (d *Desk) Page(ctx context.Context, p catalog.Principal, f Filter, cursor s
 	return l.page, err
 }
 
-// readWorklist fills l.expected, and returns the first patients on the worklist. If that has more
-// patients than the questions have, it looks these up instead of reading on.
+// readWorklist fills l.expected, and returns the first patients on the worklist. It does not read a
+// long worklist to its end, but looks up the patients of the questions there.
 func (l *lister) readWorklist(ctx context.Context) ([]catalog.PatientKey, error) {
 	var ids []string
 	if err := l.use(ctx, func(x *index) {
-		for _, q := range x.sorted {
-			for _, p := range q.patients {
-				if p.exam < l.since && p.key.ID != "" {
-					ids = append(ids, p.key.ID)
-				}
+		for key, p := range x.patients {
+			if p.exam != "" && p.exam < l.since { // a placeholder ID has no exam
+				ids = append(ids, key.ID)
 			}
 		}
 	}); err != nil {
 		return nil, err
 	}
-	limit := max(expectedMax, len(ids))
+	limit := max(expectedMax, len(ids)/lookupsPerEntry)
 	first, err := l.cfg.Expected(ctx, nil, limit)
 	var later []catalog.PatientKey
 	if len(first) == limit && len(ids) > 0 && err == nil {
