@@ -156,7 +156,7 @@ func (g *groupRun) startBoth(ctx context.Context) error {
 		n := ring.nodes[0]
 		r.Ring, r.client = ring, everyday.NewClient(everyday.Config{
 			Archive: r.archive, Socket: listen.AdminSocket(n.Dir), HTTP: strings.TrimPrefix(n.HTTP, "http://"),
-			DIMSE: n.DIMSE, HL7: n.HL7, Peer: r.peer, Dial: new(net.Dialer).DialContext,
+			DIMSE: n.DIMSE, HL7: n.HL7, Peer: r.peer, Dial: new(net.Dialer).DialContext, Now: time.Now,
 		})
 		got[i] = g.send(ctx, r, everyday.Requests[0], 0)
 		got[i].value = time.Since(began).Seconds()

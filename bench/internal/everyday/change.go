@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"osteon/bench/internal/group"
 	"osteon/dicomsvc/dicom"
@@ -42,7 +41,7 @@ func (c *Client) next() int {
 // one study of each round for Peer. It also corrects a study, because reads take a shortcut until then.
 func (c *Client) Prepare(ctx context.Context) error {
 	// The nodes were off while the archive was generated, and would delete nothing for as long again.
-	if err := c.Call(ctx, "/v1/clock/confirm", admin.ConfirmedTime{Time: time.Now()}, nil); err != nil {
+	if err := c.Call(ctx, "/v1/clock/confirm", admin.ConfirmedTime{Time: c.cfg.Now()}, nil); err != nil {
 		return err
 	}
 	sender := inbox.Sender{

@@ -45,6 +45,8 @@ type Config struct {
 	// Peer is the address of a system that accepts no images, so that sends stay in the queue.
 	Peer string
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Now returns the time of the nodes' clocks.
+	Now func() time.Time
 }
 
 // A Client sends requests to one node, one at a time.

@@ -166,7 +166,7 @@ func try(ctx context.Context, client *everyday.Client, a group.Archive, uid stri
 func filledRing(t *testing.T, studies int) (*nodetest.Ring, *nodetest.Node, everyday.Config) {
 	var ports sync.Map // of *port, by address
 	cfg := everyday.Config{
-		HTTP: "127.0.0.1:1", DIMSE: "127.0.0.1:2", HL7: "127.0.0.1:3", Peer: "127.0.0.1:4",
+		HTTP: "127.0.0.1:1", DIMSE: "127.0.0.1:2", HL7: "127.0.0.1:3", Peer: "127.0.0.1:4", Now: time.Now,
 		Dial: func(_ context.Context, _, address string) (net.Conn, error) {
 			p, _ := ports.Load(address)
 			near, far := net.Pipe()
