@@ -10,7 +10,7 @@ import (
 func TestTagSelectsOnlyTheTestsThatItAdds(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
-		"go.mod":       "module m\n\ngo 1.26\n",
+		"go.mod":       "module m\n\ngo 1.27\n",
 		"a_test.go":    "package m\nfunc TestPlain() {}\n",
 		"full_test.go": "//go:build full\n\npackage m\nfunc TestMain() {}\nfunc TestFull() {}\nfunc helper() {}\n",
 		"long_test.go": "//go:build long\n\npackage m_test\nfunc TestLong() {}\n",

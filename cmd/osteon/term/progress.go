@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/cwriter"
 	"github.com/vbauerster/mpb/v8/decor"
+	"golang.org/x/term"
 )
 
 // Progress shows how far a long step is: a bar on a terminal, nothing elsewhere, where the plain lines of
@@ -59,5 +59,5 @@ func (p *Progress) Done() {
 }
 
 func isTerminal(f *os.File) bool {
-	return cwriter.IsTerminal(int(f.Fd()))
+	return term.IsTerminal(int(f.Fd()))
 }
