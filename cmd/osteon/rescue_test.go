@@ -81,6 +81,7 @@ func TestRescueWithoutARing(t *testing.T) {
 		t.Errorf("export --all again: got %+v", gone)
 	}
 	identity, keyFile, out := filepath.Join(dir, "identity"), filepath.Join(dir, "keys.age"), filepath.Join(dir, "out")
+	//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 	pair, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

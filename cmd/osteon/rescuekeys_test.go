@@ -18,6 +18,7 @@ import (
 // One directory's key table that is damaged, or locked for somebody who had a say before, does not keep the others from giving the archive back.
 func TestNewestKeysThatOpen(t *testing.T) {
 	identity := func(name string) (file, recipient string) {
+		//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 		pair, err := age.GenerateX25519Identity()
 		if err != nil {
 			t.Fatal(err)

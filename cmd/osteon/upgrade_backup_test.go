@@ -26,6 +26,7 @@ type oldBackup struct {
 
 func (s *upgradeSide) backUp() oldBackup {
 	s.t.Helper()
+	//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 	key, err := age.GenerateX25519Identity()
 	s.noError(err)
 	b := oldBackup{

@@ -43,6 +43,7 @@ func lock(w io.Writer, recipients []string, passphrase string, work int) (io.Wri
 		r.SetWorkFactor(work)
 		to = append(to, r)
 	default:
+		//lint:ignore SA1019 The configurations of all releases name X25519 recipients.
 		list, err := age.ParseRecipients(strings.NewReader(strings.Join(recipients, "\n")))
 		if err != nil {
 			return nil, fmt.Errorf("encrypt the backup: a recipient must be a public key from age-keygen (age1...): %w", err)

@@ -10,6 +10,7 @@ import (
 
 // NewRecoveryKey returns the text of a new recovery key file. It is an identity file of age.
 func NewRecoveryKey() (string, error) {
+	//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 	pair, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", fmt.Errorf("create a recovery key: %w", err)

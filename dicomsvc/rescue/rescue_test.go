@@ -451,6 +451,7 @@ func TestKeyTableIsReadWholeOrNotAtAll(t *testing.T) {
 
 func TestLockedTableOpensForItsRecipientsOnly(t *testing.T) {
 	t.Parallel()
+	//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 	pair, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

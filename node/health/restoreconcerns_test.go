@@ -18,6 +18,7 @@ func TestAFailedTrialRestoreOutlastsItsNode(t *testing.T) {
 		defer r.Close()
 		a, b := r.Found("a1", "a"), r.Join("b1", "b")
 		r.AwaitReady()
+		//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 		key, err := age.GenerateX25519Identity()
 		if err != nil {
 			t.Fatal(err)

@@ -32,6 +32,7 @@ func openLargeKeeper(t *testing.T) (*Keeper, *age.X25519Identity, []string) {
 	t.Parallel()
 	k := openKeeper(t)
 	k.largeBytes = 1
+	//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 	key, err := age.GenerateX25519Identity()
 	succeeds(t, err)
 	to := []string{key.Recipient().String()}

@@ -19,6 +19,7 @@ import (
 // The loop of the escrow writes a table, and so does whoever is about to destroy keys.
 func TestKeyTablesAreWrittenOneAfterTheOther(t *testing.T) {
 	k := openKeeper(t)
+	//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 	pair, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

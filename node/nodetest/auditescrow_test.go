@@ -35,6 +35,7 @@ func withLoneAudit(t *testing.T, test func(*testing.T, loneAudit)) {
 		s.a = s.node("a1")
 		s.dir = s.a.Config().Dir + "/"
 		var err error
+		//lint:ignore SA1019 The recovery keys of all releases are X25519 keys.
 		s.key, err = age.GenerateX25519Identity()
 		s.succeed(err)
 		s.set("ring/escrow", s.key.Recipient().String())

@@ -52,6 +52,7 @@ func Encode(batch Batch) ([]byte, error) {
 	if len(body) > maxBodyBytes || len(w.refs) > maxBlobs {
 		return nil, invalid("Batch", "larger than 16 MiB")
 	}
+	//lint:ignore SA1019 S2 is part of the format of a log entry.
 	packed := s2.Encode(room.packed[:cap(room.packed)], body)
 	room.blobs, room.commands, room.body, room.packed = w.blobs, commands, body, packed
 	entry := make([]byte, 3, batchOverhead+len(packed)) // no more: the log keeps its last entries in memory, and counts their lengths

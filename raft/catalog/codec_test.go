@@ -413,6 +413,7 @@ func bodyOf(t testing.TB, entry []byte) []byte {
 
 // entryOf makes a log entry of a body.
 func entryOf(body []byte) []byte {
+	//lint:ignore SA1019 S2 is part of the format of a log entry.
 	entry := append([]byte{batchMagic0, batchMagic1, batchVersion}, s2.Encode(nil, body)...)
 	return appendChecksum(entry)
 }
