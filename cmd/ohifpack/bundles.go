@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -28,14 +29,17 @@ func compactBundles(files []file, patterns []string) error {
 	return nil
 }
 
-// finishBundles puts a stamp into the name of each of OHIF's scripts, and into the code that builds
+// scriptName matches the end of a script's name, in the code that loads the script.
+var scriptName = regexp.MustCompile(`\.bundle\.([0-9a-f]+\.js")`)
+
+// finishBundles puts a stamp into the name of each of OHIF's scripts, and into the code that has
 // those names. A patch then changes the names, so browsers may keep the scripts without asking.
 func finishBundles(files []file, stamp string) {
+	stamped := ".bundle." + stamp + "."
 	for i, f := range files {
 		if matches(f.name, "*.bundle.*.js") {
-			stamped := ".bundle." + stamp + "."
 			files[i].name = strings.Replace(f.name, ".bundle.", stamped, 1)
-			files[i].data = toASCII(bytes.ReplaceAll(f.data, []byte(`".bundle."`), []byte(`"`+stamped+`"`)))
+			files[i].data = toASCII(scriptName.ReplaceAll(f.data, []byte(stamped+"${1}")))
 		}
 	}
 }

@@ -7,11 +7,11 @@ import (
 
 func TestBundlesAreStampedAndEscaped(t *testing.T) {
 	files := []file{
-		{"7.bundle.ab.js", []byte(`load(id + ".bundle." + hash, "é \é \\é 😀")`)},
+		{"7.bundle.ab.js", []byte(`load("8.bundle.c4.js", "8.bundle.css", "é \é \\é 😀")`)},
 		{"app.bundle.css", []byte("é")},
 	}
 	want := []file{
-		{"7.bundle.s1.ab.js", []byte(`load(id + ".bundle.s1." + hash, "\u00e9 \u00e9 \\\u00e9 \ud83d\ude00")`)},
+		{"7.bundle.s1.ab.js", []byte(`load("8.bundle.s1.c4.js", "8.bundle.css", "\u00e9 \u00e9 \\\u00e9 \ud83d\ude00")`)},
 		files[1],
 	}
 	if finishBundles(files, "s1"); !reflect.DeepEqual(files, want) {

@@ -14,8 +14,9 @@ import (
 var (
 	// listRow is a line of third-party.txt: a library, two or more spaces, and its licence.
 	listRow = regexp.MustCompile(`(?m)^(\S+)  +(\S.*)$`)
-	// bundledLibrary finds a library in the module paths that bundlers leave in a script.
-	bundledLibrary = regexp.MustCompile(`node_modules/(?:[\w@./-]+/node_modules/)?((?:@[\w.-]+/)?[\w.-]+)`)
+	// bundledLibrary finds a library in the module paths that bundlers leave in a script. The
+	// optional part skips the package that holds it, or the directory in which pnpm keeps it.
+	bundledLibrary = regexp.MustCompile(`node_modules/(?:[\w@./+=-]+/node_modules/)?((?:@[\w.-]+/)?[\w.-]+)`)
 	spdxTag        = regexp.MustCompile(`SPDX-License-Identifier: ([\w.+() -]*[\w+)])`)
 )
 

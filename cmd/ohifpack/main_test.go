@@ -82,6 +82,7 @@ func TestPackRefusesAPackageThatDoesNotFit(t *testing.T) {
 		"unlisted licence":      func(r *recipe) { r.patches[0].new = "// under the LGPL" },
 		`"BUSL-1.1" is not`:     func(r *recipe) { r.patches[0].new = "// SPDX-License-Identifier: BUSL-1.1" },
 		"txt: inner":            func(r *recipe) { r.patches[0].new = `"node_modules/@a/b/node_modules/inner/x.js"` },
+		"txt: @c/d":             func(r *recipe) { r.patches[0].new = `"node_modules/.pnpm/@c+d@1_x=2/node_modules/@c/d/x.js"` },
 		"library in f.woff2":    func(r *recipe) { r.keep = append(r.keep, "*.woff2") },
 		"review that code, and": func(r *recipe) { r.patches[0].new, r.reviewed = "GPL GPL", map[string]int{"GPL": 1} },
 	} {

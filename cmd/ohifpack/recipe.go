@@ -16,32 +16,36 @@ var (
 
 // pinned is the viewer that Osteon ships. To upgrade it, change spec and integrity (npm view
 // @ohif/app@VERSION dist.integrity), and the versions in licences/package.json. Then run
-// make ohif-licences viewer, and adapt what that reports.
+// make ohif-licences viewer, and adapt what that reports. The scripts that
+// node/console/ohif/page/index.html names must be those of the package's own index.html.
 var pinned = recipe{
-	spec:      "@ohif/app@3.13.2",
-	integrity: "sha512-WZdxmpmG7rqFgW9ZJLcbgr3XCtLi1KDNPoMaeY5PPe6j4G4fjEjjkycZM6C6Zk2F87BKxFfpq+jd5xXZB9E8EA==",
+	spec:      "@ohif/app@3.14.1",
+	integrity: "sha512-B5b+CpmzK6TJ9iMCk7D0+sEYgVMg05F/NXyQ69tC/IJtaalkqjCvKUJX8diR5E9G/iWDLBP/yFT8DtrnIFyO/A==",
 	// This leaves out the runtime of the AI tools (their models come from other hosts), the service
 	// worker, OHIF's own sign-in, its page, its configuration and the source maps.
 	keep: []string{
-		"*.bundle.*.js", "*.css", "*.wasm", "*.woff2", "*.svg",
-		"assets/favicon.ico", "assets/images/*",
+		"*.bundle.*.js", "*.css", "*.svg", "assets/favicon.ico",
+		"static/assets/*.wasm", "static/font/*.woff2", "static/image/*.png", "static/wasm/*.wasm",
 		"dicom-microscopy-viewer/*.js", "dicom-microscopy-viewer/*.wasm",
 	},
 	compact:  []string{"*.bundle.*.js"},
 	licences: thirdParty,
 	texts:    otherTexts + npmTexts,
 	binaries: map[string]string{
-		"0ddf166f7a343eda.wasm":  "OpenJPEG",
-		"34b1e6b1deb5828e.wasm":  "libjpeg-turbo",
-		"37fa160cc3a47cfd.wasm":  "OpenJPH",
-		"5130ccb17e3f3f5b.wasm":  "VTK",
-		"776f756dd939124e.wasm":  "CharLS",
-		"a34f9d1faa5f3315.woff2": "Inter",
+		"static/assets/ICRPolySeg.5130ccb17e.wasm": "VTK",
+		"static/font/latin.a34f9d1faa.woff2":       "Inter",
+		"static/wasm/3ce108447d.module.wasm":       "OpenJPEG",
+		"static/wasm/866b90f1ff.module.wasm":       "libjpeg-turbo",
+		"static/wasm/8d904e8b63.module.wasm":       "OpenJPH",
+		"static/wasm/c95ec00117.module.wasm":       "libjxl",
+		"static/wasm/d8b213f3ea.module.wasm":       "CharLS",
 
 		"dicom-microscopy-viewer/charlswasm_decode.wasm":       "CharLS",
 		"dicom-microscopy-viewer/dicomiccwasm.wasm":            "Little-CMS",
+		"dicom-microscopy-viewer/jpegxlwasm_decode.wasm":       "libjxl",
 		"dicom-microscopy-viewer/libjpegturbowasm_decode.wasm": "libjpeg-turbo",
 		"dicom-microscopy-viewer/openjpegwasm_decode.wasm":     "OpenJPEG",
+		"dicom-microscopy-viewer/openjphjs.wasm":               "OpenJPH",
 	},
 	// third-party.txt explains both.
 	reviewed: map[string]int{
@@ -58,28 +62,28 @@ var pinned = recipe{
 		// empty issuer, and an ID that contains a wildcard. The configuration then drops doubted studies.
 		{"*.js", `mrn: getString(qidoStudy['00100020']) || '',`, `mrn: getString(qidoStudy['00100020']) || '', issuer: getString(qidoStudy['00100021']) || '',`, 1},
 		{"*.js", `'00100020': withWildcard(params.patientId),`, `'00100020': withWildcard(params.patientId), '00100021': params.issuer,`, 1},
-		{"*.js", "    patientId: mrn,\n    disableWildcard: true\n  });", `    patientId: mrn,
+		{"*.js", "patientId: mrn,\n        disableWildcard: true\n    });", `patientId: mrn,
     issuer: qidoForStudyUID[0].issuer,
     limit: 1000,
     disableWildcard: true
   }).then(studies => studies.filter(study => study.mrn === mrn && study.issuer === qidoForStudyUID[0].issuer))
     .then(studies => window.config.certainPriors(qidoForStudyUID[0], studies));`, 1},
 
-		// OHIF would give a document the media type that the object claims, text/html for example, and
-		// open it in this origin. Without the value it asks for /rendered, which is always a PDF.
-		{"*.js", "      instance,\n      tag: 'EncapsulatedDocument',", "      instance: { ...instance, EncapsulatedDocument: undefined },\n      tag: 'EncapsulatedDocument',", 1},
+		// OHIF would show a document from a blob, which the content security policy forbids.
+		{"*.js", `loadDisplayableDocument(documentParams, options);`, `window.config.renderedDocument(instance);`, 1},
 
 		// OHIF gives its translations to no extension.
-		after(app, `.initializing = initI18n();`, ` window.config.i18n = esm_i18next.A;`),
+		after(app, `.initializing = initI18n();`, ` window.config.i18n = i18next["default"];`),
 
 		// The arrow in the header leads back to the console.
-		{"*.js", `const onClickReturnButton = () => {`, `const onClickReturnButton = () => { return window.config.returnToConsole();`, 1},
+		{"*.js", `const onClickReturnButton = t1;`, `const onClickReturnButton = window.config.returnToConsole;`, 1},
 	}),
 	// The guided tour's library is under the AGPL, which Osteon's licence cannot carry. The viewer's
 	// configuration turns the tour off, so nothing calls the library.
 	cuts: []cut{
-		{"app.bundle.*.js", "// CONCATENATED MODULE: ../../../node_modules/shepherd.js/dist/js/", "sourceMappingURL=shepherd.mjs.map"},
-		{"app.bundle.*.js", "// CONCATENATED MODULE: ../../../node_modules/shepherd.js/dist/css/", "shepherd.css"},
-		{"app.bundle.css", ".shepherd-button{background:#3288e6", "\n"},
+		{libraries, "/*! shepherd.js ", "  A: pe\n});"},
+		{app, "// EXTERNAL MODULE: ../../node_modules/shepherd.js/dist/js/", "\n"},
+		{app, "// EXTERNAL MODULE: ../../node_modules/shepherd.js/dist/css/", "\n"},
+		{"app.bundle.css", ".shepherd-button {\n  color: #ffffffbf;", "path {\n  pointer-events: all;\n}"},
 	},
 }

@@ -105,14 +105,18 @@ const inPane = (page, text) => page.locator("[data-cy=viewport-pane]").getByText
 // A message about a broken thumbnail can cover this button, and stays while the pointer is over it.
 const hideDisclaimer = (page) => page.getByRole("button", { name: /Confirm and hide/i }).dispatchEvent("click");
 
-async function measure(page) {
-  await page.evaluate(() => window.commandsManager.run("setToolActive", { toolName: "Length" }));
-  const { x, y, width, height } = await page.locator("[data-cy=viewport-pane]").boundingBox();
+async function measure(page, tool = "Length") {
+  await page.evaluate((toolName) => window.commandsManager.run("setToolActive", { toolName }), tool);
+  const { x, y, width, height } = await page.locator("[data-cy=viewport-pane]").first().boundingBox();
   await page.mouse.move(x + width / 2, y + height / 2);
   await page.mouse.down();
   await page.mouse.move(x + width / 2 + 120, y + height / 2 + 60, { steps: 3 });
   await page.mouse.up();
   await page.getByRole("button", { name: "Yes" }).click();
+  await showMeasurements(page);
+}
+
+async function showMeasurements(page) {
   await page.evaluate(() => window.services.panelService.activatePanel(
     "@ohif/extension-measurement-tracking.panelModule.trackedMeasurements", true));
   await page.getByRole("button", { name: "CSV", exact: true }).waitFor();
@@ -240,8 +244,8 @@ test("a clinician's visit", async (t) => {
   });
 
   await t.test("a measurement is listed only once it is saved", async () => {
-    const save = async (button = "Save") => {
-      await page.getByRole("button", { name: "Create SR", exact: true }).click();
+    const save = async (button = "Save as new") => {
+      await page.getByRole("button", { name: "Save", exact: true }).click();
       await page.getByRole("dialog").getByRole("textbox").fill("My length");
       await page.getByRole("dialog").getByRole("button", { name: button, exact: true }).click();
     };
@@ -282,6 +286,46 @@ test("a clinician's visit", async (t) => {
       assert.equal(tab.url(), `${address}/`);
     }
   });
+});
+
+test("a region keeps its plane and its values", async (t) => {
+  const volume = study({ id: "79", slices: 8 });
+  await ring.store(volume.files);
+  const page = await openConsole(t, address, { user: "clinician", viewport });
+  await page.goto(`${address}/ohif/viewer?StudyInstanceUIDs=${volume.uid}&hangingProtocolId=mpr`);
+  await seeSlices(page);
+  await hideDisclaimer(page);
+  const panes = page.locator("[data-cy=viewport-pane]");
+  const means = async () => (await panes.locator("svg text").allTextContents()).map((text) => /Mean: \S+ HU/.exec(text)?.[0]);
+  const dialog = page.getByRole("dialog");
+  const showReformats = async () => {
+    await page.evaluate(() => window.commandsManager.run("setHangingProtocol", { protocolId: "mpr" }));
+    await eventually("all three planes are drawn", async () => (await page.locator(".orientation-marker-value").count()) === 6);
+  };
+
+  // The circle's centre lies on all three planes.
+  await measure(page, "CircleROI");
+  await inPane(page, "Mean").first().waitFor();
+  await page.getByRole("button", { name: "Save", exact: true }).click();
+  await dialog.getByRole("textbox").fill("My circle");
+  const drawn = await means();
+  assert.equal(drawn.length, 1, "only the axial pane has the circle");
+  await dialog.getByRole("button", { name: "Save as new" }).click();
+  await tile(page, "My circle").waitFor();
+
+  await page.goto(`${address}/ohif/viewer?StudyInstanceUIDs=${volume.uid}`);
+  await seeSlices(page);
+  await tile(page, "My circle").dblclick();
+  await page.getByRole("button", { name: "Yes" }).click();
+  const seeMean = () => eventually("the circle has its mean again", async () => String(await means()) === String(drawn));
+  await seeMean();
+  await showReformats();
+  await seeMean();
+
+  await showMeasurements(page);
+  await page.getByRole("button", { name: "Save", exact: true }).click();
+  assert.deepEqual(await dialog.getByRole("tab").allTextContents(), ["Save as new"]);
+  assert.equal(await dialog.getByRole("textbox").inputValue(), "Measurements", "the last name is not proposed");
 });
 
 test("OHIF has the language of its address, and keeps sides and orientation letters", async (t) => {
@@ -357,7 +401,7 @@ test("a link opens OHIF within its rules", async (t) => {
   await page.locator("#sender").getByText("Saint <b>Anne</b>").waitFor();
   await shots(page, "ohif-link");
   await measure(page);
-  assert.doesNotMatch(await page.locator("body").innerText(), /Müller|CT Head|Create SR/);
+  assert.doesNotMatch(await page.locator("body").innerText(), /Müller|CT Head|Save/);
   assert.equal(await page.locator("[data-cy=Capture]").first().evaluate((button) => button.checkVisibility()), false);
   assert.deepEqual(outside, []);
 

@@ -4,7 +4,7 @@ import { compareExtension } from "./compare.js";
 import { cornerItems, edgeLetters, ohif, shownAs } from "./images.js";
 import { t, translated } from "./language.js";
 import { noteOverlays } from "./overlays.js";
-import { guardedPane, notice, referredImage, showProblem, watchPanes } from "./panes.js";
+import { guardedPane, notice, referredImage, renderedDocument, showProblem, watchPanes } from "./panes.js";
 import { correctedMetadata, imageLoader } from "./pixels.js";
 import { checkDownload, save } from "./save.js";
 import { byLink, checkAccess, dicomWeb, home, may, studyPage, viewerRoot, watchAccess } from "./session.js";
@@ -177,7 +177,8 @@ const config = {
 const hooks = {
   returnToConsole: () => location.assign(studyPage()),
   exported: new WeakSet(), // objects that went to a file or the clipboard, and not to the archive
-  certainPriors, checkDownload, edgeLetters, guardedPane, imageLoader, may, noteOverlays, notice, referredImage, save, shownAs,
+  certainPriors, checkDownload, edgeLetters, guardedPane, imageLoader, may, noteOverlays, notice, referredImage,
+  renderedDocument, save, shownAs,
 };
 // OHIF waits for a configuration that is a function, before it loads the parts that have texts.
 const configure = () => useLanguage(ohif.config.i18n).then(() => config);

@@ -99,6 +99,17 @@ export function referredImage({ createElement: h }, item) {
 }
 
 /**
+ * Has OHIF show the archive's rendering of a document, which is a PDF whatever the object claims.
+ * @param {Record<string, string>} instance
+ * @returns {object} in the form of OHIF's own loader
+ */
+export function renderedDocument({ StudyInstanceUID, SeriesInstanceUID, SOPInstanceUID }) {
+  const [study, series, instance] = [StudyInstanceUID, SeriesInstanceUID, SOPInstanceUID].map(encodeURIComponent);
+  const url = `${dicomWeb}/studies/${study}/series/${series}/instances/${instance}/rendered`;
+  return { ok: true, url, documentType: { mimeType: "application/pdf", strategy: "object" }, revoke() {} };
+}
+
+/**
  * Covers the pane, which would otherwise stay black or keep the image before.
  * @param {HTMLElement} element
  * @param {{status?: number} | undefined} error

@@ -15,7 +15,7 @@ const mainScreen = () => ({
     Yes: t("Yes"),
     No: t("No"),
     "No, do not ask again": t("No, do not ask again"),
-    "Create SR": t("Create SR"),
+    Save: t("Save"),
   },
   InvestigationalUseDialog: {
     "Learn more about OHIF Viewer": t("Learn more about OHIF Viewer"),
