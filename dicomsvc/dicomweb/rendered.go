@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"image"
 	"io"
 	"net/http"
+	"runtime"
 	"strconv"
 
 	"osteon/dicomsvc/dicom"
@@ -289,9 +291,13 @@ func (g *rendering) animate(ctx context.Context, delay int) ([]byte, error) {
 	return out.Bytes(), err
 }
 
+// encoders stands for the version of Go, whose image encoders decide the bytes. A client must not
+// resume a download at a node that has other encoders.
+var encoders = fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(runtime.Version())))
+
 // sendOne sends a bare image.
 func (g *rendering) sendOne(w http.ResponseWriter, r *request, form offer) *problem {
-	etag := etagOf(revision(g.in), g.tag)
+	etag := etagOf(revision(g.in), g.tag+encoders)
 	if notModified(w, r, etag) {
 		return nil
 	}

@@ -3,12 +3,14 @@ package dicomweb
 import (
 	"bytes"
 	"fmt"
+	"hash/crc32"
 	"image"
 	"image/color"
 	"image/gif"
 	"image/jpeg"
 	"image/png"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -218,6 +220,9 @@ func TestRenderedMediaTypes(t *testing.T) {
 		t.Errorf("quality 1 takes %d bytes, quality 100 %d", len(small.body), len(large.body))
 	}
 	tag := small.Header.Get("ETag")
+	if build := fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(runtime.Version()))); !strings.Contains(tag, build) {
+		t.Errorf("the ETag %s is that of other versions of Go too, so a resumed download could mix two encodings", tag)
+	}
 	s.get(t, urlOf(one)+"/rendered?quality=1&viewport=400,400", "If-None-Match", tag).want(t, 304)
 	s.get(t, urlOf(one)+"/rendered?quality=2&viewport=400,400", "If-None-Match", tag).want(t, 200)
 	s.get(t, urlOf(one)+"/rendered?quality=1&viewport=400,400&window=3,4,linear", "If-None-Match", tag).want(t, 200)
