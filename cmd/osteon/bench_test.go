@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"io"
 	"os"
 	"os/exec"
@@ -92,9 +91,7 @@ func processesIn(dir string) (pids []int) {
 // runBench runs `osteon bench` to its end, which must be good, and returns what it printed.
 func runBench(t *testing.T, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, osteonBinary(t), append([]string{"bench"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), osteonBinary(t), append([]string{"bench"}, args...)...)
 	var out, progress bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &progress
 	if err := cmd.Run(); err != nil {

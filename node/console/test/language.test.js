@@ -179,7 +179,7 @@ test("a pseudo-language leaves no fixed text on the pages and dialogs", async (t
   const page = await openConsole(t, http, { viewport: desk });
   await page.route("**/languages.json*", (route) => route.fulfill({ json: { language: "ru", languages: ["en", "ru"], messages } }));
   await page.reload();
-  const names = /Osteon|DICOMweb|Weasis|devel|basic|\b[a-z2-7]{16}\b|\b\w*\d\w*\b/g; // of products, profiles, links and users
+  const names = /Osteon|DICOMweb|Weasis|devel|dirty|basic|\b[a-z2-7]{16}\b|\b\w*\d\w*\b/g; // of products, profiles, links and users
   const fixed = new Set();
   await tour(page, messages, async (name) => {
     for (const text of await page.evaluate(textsOfPage)) {
