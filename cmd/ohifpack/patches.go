@@ -50,6 +50,13 @@ var imagePatches = []patch{
 		`= resolveAnnotationNormal(annotation?.metadata) ?? (image?.dimensions[2] === 1 ? Array.from(image.direction).slice(6) : undefined);`, 2},
 	{scripts, `boundsMargin: worldRadius,`, `boundsMargin: worldRadius, annotation: { metadata: { ...annotation.metadata,
     viewPlaneNormal: annotation.metadata.viewPlaneNormal ?? viewport.getCamera().viewPlaneNormal } },`, 2},
+	// A report keeps only the centre and one radius of a circle on a reformat. A radius along an
+	// axis fits two planes, so such a circle shows its size, and no values of pixels.
+	{scripts, "points[1]);\n                    const pointsInShape = ", `points[1]);
+    const { inPlaneVector1: along, inPlaneVector2: across } = annotation.metadata.planeRestriction ?? {};
+    const cosines = along && [0, 3, 6].map(at => along.reduce((sum, x, i) => sum + x * image.direction[at + i], 0));
+    if (along && !across && [...along, ...cosines].some(cosine => Math.abs(cosine) > 0.9999)) continue;
+    const pointsInShape = `, 2},
 
 	// A slide's tiles would stay without their ICC profile if they were queued when that arrived.
 	{"dicom-microscopy-viewer/*.js", `useIcc && item.hasUncorrectedTiles && `, `useIcc && `, 1},

@@ -105,12 +105,12 @@ const inPane = (page, text) => page.locator("[data-cy=viewport-pane]").getByText
 // A message about a broken thumbnail can cover this button, and stays while the pointer is over it.
 const hideDisclaimer = (page) => page.getByRole("button", { name: /Confirm and hide/i }).dispatchEvent("click");
 
-async function measure(page, tool = "Length") {
+async function measure(page, tool = "Length", down = 60) {
   await page.evaluate((toolName) => window.commandsManager.run("setToolActive", { toolName }), tool);
   const { x, y, width, height } = await page.locator("[data-cy=viewport-pane]").first().boundingBox();
   await page.mouse.move(x + width / 2, y + height / 2);
   await page.mouse.down();
-  await page.mouse.move(x + width / 2 + 120, y + height / 2 + 60, { steps: 3 });
+  await page.mouse.move(x + width / 2 + 120, y + height / 2 + down, { steps: 3 });
   await page.mouse.up();
   await page.getByRole("button", { name: "Yes" }).click();
   await showMeasurements(page);
@@ -326,6 +326,35 @@ test("a region keeps its plane and its values", async (t) => {
   await page.getByRole("button", { name: "Save", exact: true }).click();
   assert.deepEqual(await dialog.getByRole("tab").allTextContents(), ["Save as new"]);
   assert.equal(await dialog.getByRole("textbox").inputValue(), "Measurements", "the last name is not proposed");
+});
+
+test("a saved circle that fits two planes gets no mean from either", async (t) => {
+  const volume = study({ id: "80", slices: 8 });
+  await ring.store(volume.files);
+  const page = await openConsole(t, address, { user: "clinician", viewport });
+  await page.goto(`${address}/ohif/viewer?StudyInstanceUIDs=${volume.uid}&hangingProtocolId=mpr`);
+  await seeSlices(page);
+  await hideDisclaimer(page);
+  await measure(page, "CircleROI", 0); // a report keeps only the centre and this level radius
+  await inPane(page, "Mean").first().waitFor();
+  await page.getByRole("button", { name: "Save", exact: true }).click();
+  await page.getByRole("dialog").getByRole("textbox").fill("Level circle");
+  await page.getByRole("dialog").getByRole("button", { name: "Save as new" }).click();
+  await tile(page, "Level circle").waitFor();
+
+  await page.goto(`${address}/ohif/viewer?StudyInstanceUIDs=${volume.uid}`);
+  await seeSlices(page);
+  await tile(page, "Level circle").dblclick();
+  await page.getByRole("button", { name: "Yes" }).click();
+  const texts = () => page.locator("[data-cy=viewport-pane] svg text").allTextContents();
+  const seeOnlySize = async () => {
+    await eventually("the circle has its area", async () => String(await texts()).includes("Area"));
+    assert.doesNotMatch(String(await texts()), /Mean|Max|Min|Infinity|NaN/);
+  };
+  await seeOnlySize();
+  await page.evaluate(() => window.commandsManager.run("setHangingProtocol", { protocolId: "mpr" }));
+  await eventually("all three planes are drawn", async () => (await page.locator(".orientation-marker-value").count()) === 6);
+  await seeOnlySize();
 });
 
 test("OHIF has the language of its address, and keeps sides and orientation letters", async (t) => {

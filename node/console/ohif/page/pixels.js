@@ -25,7 +25,6 @@ const corrections = {
   },
   voiLutModule(image) {
     const own = isRendered(image) ? { center: 128, width: 256 } : windowOf(image);
-    // The loader would take the first letter of voiLUTFunction, but it reads this spelling whole.
     return own ? { windowCenter: [own.center], windowWidth: [own.width], voiLutFunction: own.shape } : {};
   },
   // Pixels without a spacing need not be square. Lengths on such an image stay in pixels.
