@@ -3,6 +3,9 @@ package catalog
 import (
 	"crypto/sha256"
 	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode"
@@ -32,5 +35,31 @@ func TestStableTextQuotesEveryCharacterAsTheReleasesDo(t *testing.T) {
 	}
 	if got := fmt.Sprintf("%x", h.Sum(nil)); got != released {
 		t.Errorf("the quoted characters have the digest %s, want %s: stored keys would not be found", got, released)
+	}
+}
+
+// A newer Go quotes other characters, so the key that a release has stored would not be found.
+func TestNoSourceFileHashesATextThatFmtHasQuoted(t *testing.T) {
+	hashed := regexp.MustCompile(`(Sum256|UIDHash|Fprint\(h,).*fmt\.(Sprintf|Appendf)\(.*%q|Fprintf\(h, .*%q`)
+	cachesInMemory := map[string]bool{"dicomsvc/share/deidentified.go": true, "raft/catalog/bookmarks.go": true}
+	root, files := os.DirFS("../.."), 0
+	for _, dir := range []string{"dicomsvc", "erasure", "node", "raft"} {
+		err := fs.WalkDir(root, dir, func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+				return err
+			}
+			source, err := fs.ReadFile(root, name)
+			if line := hashed.Find(source); line != nil && !cachesInMemory[name] {
+				t.Errorf("%s: use StableText in %s", name, line)
+			}
+			files++
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if files == 0 {
+		t.Error("no source file was read")
 	}
 }
