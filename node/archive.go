@@ -174,6 +174,9 @@ func (n *Node) staysBehind(ctx context.Context, study string, isLate bool) bool 
 		var other backlog.Sight
 		_, led := n.member.Ring().Leader()
 		return json.Unmarshal(answer, &other) == nil && (led || other.Led) && n.archive.Backlog().Lacks(ctx, study, other)
+	}, func(slow []place.NodeID) bool {
+		_, led := n.member.Ring().Leader()
+		return led && n.archive.Backlog().MayArriveAt(ctx, study, slow)
 	})
 }
 

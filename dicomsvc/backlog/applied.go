@@ -12,11 +12,14 @@ import (
 // acknowledged at the call, or until ctx ends. An empty study means all studies. It returns the log
 // index that the local catalog has reached.
 func (q *Queue) Applied(ctx context.Context, study string) uint64 {
+	now, until := q.cfg.Now(), q.pending.now()
 	for _, source := range q.sourcesOf(ctx, study) {
-		if last := q.pending.lastOffered(q.cfg.Now(), source); last != nil {
+		// The second holders offer instances too, so the newest may not be the last to be applied.
+		for last := q.pending.lastOffered(now, source, until); last != nil; last = q.pending.lastOffered(now, source, until) {
 			select {
 			case <-last:
 			case <-ctx.Done():
+				return q.catalog.Applied()
 			}
 		}
 	}

@@ -384,14 +384,6 @@ func (s *pendingSet) isAboutToGo(v catalog.VersionID) bool {
 	return entry != nil && !entry.putOff
 }
 
-// isComing is isAboutToGo, and also true for a version that only waits for a second site.
-func (s *pendingSet) isComing(v catalog.VersionID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	entry := s.entries[v]
-	return entry != nil && (!entry.putOff || entry.awaitsSite())
-}
-
 // awaitsSite reports whether an entry was put off because no other site has taken a copy yet.
 func (e *pendingItem) awaitsSite() bool { return e.putOff && e.item != nil && e.item.Spooled }
 
@@ -403,17 +395,18 @@ func (s *pendingSet) ofStudyLocked(uid string) *arrivals {
 	return &arrivals{}
 }
 
-// soonLocked reports whether another node's read should wait for an entry. What an island has gathered takes minutes to be applied.
-func (s *pendingSet) soonLocked(entry *pendingItem) bool {
-	return !entry.gone && entry.item != nil && s.overflow.queue == nil
+// isAt reports whether a node is known to have an item.
+func isAt(node place.NodeID, item *catalog.AddItem) bool {
+	return item.Instance.ReceivedBy == node || slices.Contains(item.Holders, node)
 }
 
-// beyond returns the versions of a study that wait here and not for long, but for those that another node is known to have.
+// beyond returns the versions of a study that wait here, but for those that another node is known
+// to have. It returns none of an island's backlog, which takes minutes to be applied.
 func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.VersionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for entry := range s.ofStudyLocked(study).all {
-		if it := entry.item; s.soonLocked(entry) && it.Instance.ReceivedBy != node && !slices.Contains(it.Holders, node) {
+		if s.overflow.queue == nil && entry.item != nil && !isAt(node, entry.item) {
 			out = append(out, entry.version)
 		}
 	}
@@ -447,17 +440,23 @@ func (s *pendingSet) ofStudy(study string) iter.Seq2[uint64, <-chan struct{}] {
 	}
 }
 
-// lastOffered returns the channel that is closed when the newest is applied of what this node offers of a study, of all where study is empty; nil when
-// nothing waits, or too much. They are offered in their order.
-func (s *pendingSet) lastOffered(now time.Time, study string) <-chan struct{} {
+// lastOffered returns the channel that is closed when the catalog has the newest item that this node
+// offers of a study, or nil if none waits. It ignores items in memory that came after a generation.
+// An empty study means all studies, unless the set overflows: nobody can wait for a whole backlog.
+func (s *pendingSet) lastOffered(now time.Time, study string, until uint64) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	among := &s.queue
 	if study != "" {
+		if number, waits := s.overflow.lastOf(study); waits {
+			return s.overflow.await(number)
+		}
 		among = s.ofStudyLocked(study)
+	} else if s.overflow.queue != nil {
+		return nil
 	}
 	for _, entry := range slices.Backward(among.list) {
-		if s.soonLocked(entry) && (!now.Before(entry.due) || study != "" && entry.awaitsSite()) {
+		if entry.item != nil && entry.number <= until && (!now.Before(entry.due) || study != "" && entry.awaitsSite()) {
 			return entry.awaited()
 		}
 	}

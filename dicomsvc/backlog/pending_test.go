@@ -225,12 +225,12 @@ func TestStudyIsAwaitedThroughTheOverflow(t *testing.T) {
 	}
 }
 
-// Reads at other nodes wait for what is about to be applied, not for an island's backlog.
+// Searches at other nodes wait for what is about to be applied, not for an island's backlog.
 func TestNobodyWaitsForABacklog(t *testing.T) {
 	s := overflowingSet(t, 2)
 	for i, awaited := range []int{1, 2, 0} {
 		s.add(numberedItem(1+3*i), time.Time{})
-		if beyond, last := s.beyond("1", place.NodeID{2}), s.lastOffered(time.Now(), "1"); len(beyond) != awaited || (last != nil) != (awaited > 0) {
+		if beyond, last := s.beyond("1", place.NodeID{2}), s.lastOffered(time.Now(), "", s.now()); len(beyond) != awaited || (last != nil) != (awaited > 0) {
 			t.Errorf("of %d versions %d are awaited, the last one: %v", i+1, len(beyond), last != nil)
 		}
 	}
@@ -244,9 +244,11 @@ func TestAReaderWaitsForAnInstanceThatAwaitsASite(t *testing.T) {
 		item.Spooled = spooled
 		s.add(item, now)
 		s.postpone(item.Instance.Version, now.Add(copyOutAgain))
-		isAwaited := s.lastOffered(now, item.Instance.StudyInstanceUID) != nil
-		if isComing := s.isComing(item.Instance.Version); isAwaited != spooled || isComing != spooled {
-			t.Errorf("spooled: %v, awaited: %v, coming: %v", spooled, isAwaited, isComing)
+		isAwaited := s.lastOffered(now, item.Instance.StudyInstanceUID, s.now()) != nil
+		isComing := false
+		err := s.eachComing(item.Instance.StudyInstanceUID, func(*catalog.AddItem) { isComing = true })
+		if err != nil || isAwaited != spooled || isComing != spooled {
+			t.Errorf("spooled: %v, awaited: %v, coming: %v, %v", spooled, isAwaited, isComing, err)
 		}
 	}
 }

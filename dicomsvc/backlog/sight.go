@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -26,21 +27,58 @@ type Sight struct {
 
 // Sight returns at once what this node knows of a study and asker may not.
 func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID) (sight Sight, _ error) {
-	for _, source := range q.sourcesOf(ctx, study) {
-		for _, v := range q.pending.beyond(source, asker) {
-			if q.pending.isComing(v) {
-				sight.Waiting = append(sight.Waiting, v[:markBytes]...)
-			}
-		}
+	sources, err := catalog.SourcesOf(ctx, q.catalog.Reader, study)
+	if err != nil {
+		return sight, err
 	}
-	for l, err := range q.catalog.Versions(ctx, study, "") {
+	for _, source := range sources {
+		// The queue comes first, because an instance leaves it only after the catalog has it.
+		err := q.pending.eachComing(source, func(item *catalog.AddItem) {
+			if !isAt(asker, item) {
+				sight.Waiting = append(sight.Waiting, item.Version[:markBytes]...)
+			}
+		})
 		if err != nil {
 			return sight, err
 		}
-		sight.Marks = append(sight.Marks, l.Instance.Version[:markBytes]...)
+		for l, err := range q.catalog.Versions(ctx, source, "") {
+			if err != nil {
+				return sight, err
+			}
+			sight.Marks = append(sight.Marks, l.Instance.Version[:markBytes]...)
+		}
 	}
 	sight.Applied = q.catalog.Applied()
 	return sight, nil
+}
+
+// eachComing calls f with the waiting items of a study, in memory and on disk. It leaves out those
+// that were put off and may never reach the catalog.
+func (s *pendingSet) eachComing(study string, f func(*catalog.AddItem)) (err error) {
+	s.mu.Lock()
+	for entry := range s.ofStudyLocked(study).all {
+		if entry.item != nil && (!entry.putOff || entry.awaitsSite()) {
+			f(entry.item)
+		}
+	}
+	if s.overflow.queue == nil {
+		s.mu.Unlock()
+		return nil
+	}
+	onDisk := pendingSnapshot{overflow: s.overflow.queue.Snapshot()}
+	s.mu.Unlock()
+	defer onDisk.close()
+	scanErr := onDisk.overflow.EachOf(study, func(uid string) bool {
+		var items []catalog.AddItem
+		items, err = onDisk.itemsUnder(map[string]bool{uid: true})
+		for i := range items {
+			if items[i].StudyInstanceUID == study {
+				f(&items[i])
+			}
+		}
+		return err == nil
+	})
+	return cmp.Or(err, scanErr)
 }
 
 // Lacks reports whether another node's Sight has instances that this node cannot list yet.
@@ -52,28 +90,45 @@ func (q *Queue) Lacks(ctx context.Context, study string, other Sight) bool {
 	if len(marks) == 0 {
 		return false
 	}
-	r, done, err := q.ReaderOf(ctx, Subject{Studies: []string{study}})
-	if err != nil {
-		return true
-	}
-	defer done()
 	lacking := map[string]bool{}
 	for mark := range slices.Chunk(marks, markBytes) {
 		lacking[string(mark)] = true
 	}
+	err := q.eachListed(ctx, study, func(l catalog.Located) { delete(lacking, string(l.Instance.Version[:markBytes])) })
+	return err != nil || len(lacking) > 0
+}
+
+// MayArriveAt reports whether one of some nodes has received a part of a study. Of a study that
+// this node cannot list, any node may have.
+func (q *Queue) MayArriveAt(ctx context.Context, study string, nodes []place.NodeID) bool {
+	isListed, hasReceived := false, false
+	err := q.eachListed(ctx, study, func(l catalog.Located) {
+		isListed, hasReceived = true, hasReceived || slices.Contains(nodes, l.Instance.ReceivedBy)
+	})
+	return err != nil || !isListed || hasReceived
+}
+
+// eachListed calls f with the catalogued and the waiting versions of a study, and of the studies
+// from which series were moved to it.
+func (q *Queue) eachListed(ctx context.Context, study string, f func(catalog.Located)) error {
+	r, done, err := q.ReaderOf(ctx, AboutStudy(study))
+	if err != nil {
+		return err
+	}
+	defer done()
 	sources, err := catalog.SourcesOf(ctx, r, study)
 	if err != nil {
-		return true
+		return err
 	}
 	for _, source := range sources {
 		for l, err := range r.Versions(ctx, source, "") {
 			if err != nil {
-				return true
+				return err
 			}
-			delete(lacking, string(l.Instance.Version[:markBytes]))
+			f(l)
 		}
 	}
-	return len(lacking) > 0
+	return nil
 }
 
 // MayKnow reports whether an instance with one of the UIDs waits here or is in this node's catalog.

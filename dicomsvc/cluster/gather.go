@@ -3,7 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -36,17 +37,23 @@ var errBehind = fmt.Errorf("%w: the catalog lags, so this node lacks images of t
 // AwaitWhole is GatherWhole with an error that wraps status.ErrUnavailable if this node would pass
 // off a part of one of the studies as the whole. Without studies, any study may be meant.
 func (v *View) AwaitWhole(ctx context.Context, p catalog.Principal, studies ...string) error {
-	only := ""
-	if len(studies) == 1 {
-		only = studies[0]
-	} else if len(studies) == 0 {
+	if !isClient(p) {
+		return nil
+	}
+	if len(studies) == 0 {
 		studies = []string{""}
 	}
-	isLate := v.gatherWhole(ctx, p, only)
-	if isClient(p) && slices.ContainsFunc(studies, func(study string) bool { return v.staysBehind(ctx, study, isLate) }) {
-		return errBehind
+	checks, checking := errgroup.WithContext(ctx)
+	checks.SetLimit(gatheredAtOnce)
+	for _, study := range studies {
+		checks.Go(func() error {
+			if isLate := v.gatherWhole(checking, p, study); v.staysBehind(checking, study, isLate) {
+				return errBehind
+			}
+			return nil
+		})
 	}
-	return nil
+	return checks.Wait()
 }
 
 func (v *View) staysBehind(ctx context.Context, study string, isLate bool) bool {

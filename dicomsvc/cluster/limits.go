@@ -11,4 +11,6 @@ const (
 	DecideTimeout = 15 * time.Second
 	// gatherMax is how long a read waits to hear what other nodes have acknowledged a moment ago.
 	gatherMax = time.Second
+	// gatheredAtOnce is how many studies of one retrieval the other nodes are asked about at a time.
+	gatheredAtOnce = 16
 )

@@ -95,7 +95,7 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 			}
 			named := len(sel.SOPInstanceUIDs) > 0
 			if !named { // all there are
-				err = s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...)
+				err = s.awaitWhole(ctx, c.Who, sel)
 			}
 			if err == nil {
 				err = s.finder.selected(ctx, c.Who, sel, visit)
@@ -115,6 +115,19 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 			yield(Offer{}, err)
 		}
 	}
+}
+
+// awaitWhole waits until this node can list all of the studies that sel covers, or refuses. A
+// selection by patient or series first needs the catalog to say which studies those are.
+func (s *Service) awaitWhole(ctx context.Context, p catalog.Principal, sel Selection) error {
+	if err := s.cfg.Ring.AwaitWhole(ctx, p, sel.StudyInstanceUIDs...); err != nil || len(sel.StudyInstanceUIDs) > 0 {
+		return err
+	}
+	studies, err := s.finder.studiesOf(ctx, p, sel)
+	if err != nil || len(studies) == 0 {
+		return err
+	}
+	return s.cfg.Ring.AwaitWhole(ctx, p, studies...)
 }
 
 // Headers yields the headers of the served versions that sel names, in the order of Instances. Sealed

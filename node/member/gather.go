@@ -3,12 +3,14 @@ package member
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -23,7 +25,8 @@ const (
 	silenceKept = 3 * time.Second
 	// gatherHeldMax is for how long, since the leader was last heard, a retrieval waits for second copies: an election, and a partner's patience with the receiver.
 	gatherHeldMax = 5 * time.Second
-	// lackingMax is how long a retrieval waits for instances that another node has named.
+	// lackingMax is how long a retrieval waits for a slow node's answer about an unsealed study, and
+	// then for the instances that the answers name.
 	lackingMax, lackingLook = 5 * time.Second, 200 * time.Millisecond
 )
 
@@ -61,23 +64,36 @@ func (g *Gatherer) GatherHeld(ctx context.Context, study string) {
 	g.awaitAnswered(ctx, Request{Held: study}, func() bool { return true })
 }
 
-// StaysBehind asks the responsive nodes what they know of a study. It waits until lacks is false
-// for each answer, and reports whether it gave up. It asks only if Gather was late, or if this node
-// has been behind for longer than GatherHeld waits. An empty study means any study: nobody can be
-// asked about that, so the node must catch up.
-func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, lacks func(answer []byte) bool) bool {
+// StaysBehind asks the live nodes what they know of a study. It waits until lacks is false for each
+// answer, and reports whether it gave up. It asks only if Gather was late, or if this node has been
+// behind for longer than GatherHeld waits. An empty study means any study: nobody can be asked
+// about that, so the node must catch up.
+//
+// A live node that does not answer in time counts as cut off, so that one full line does not stop
+// the reads of all sites. But this node stays behind if the study is unsealed and mayArriveAt says
+// so of such nodes.
+func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, lacks func(answer []byte) bool, mayArriveAt func([]place.NodeID) bool) bool {
 	if study == "" {
 		return lasts(ctx, g.trails)
 	}
 	if !isLate && g.m.Lag() < gatherHeldMax {
 		return false
 	}
-	mustHear := g.trails() && !g.rests(ctx, study) // silence then means that the line is full
+	rests, patience := g.rests(ctx, study), lackingMax
+	if rests {
+		patience = cluster.CatchUpTimeout
+	}
+	mustHear := !rests && g.trails() // this node's own line is then the full one
 	var answers [][]byte
-	asking, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
+	asking, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	g.askLive(asking, Request{Sight: study}, func() bool { return !mustHear }, func(answer []byte) { answers = append(answers, answer) })
-	if mustHear && asking.Err() != nil {
+	var slow []place.NodeID
+	for node, err := range g.askLive(asking, Request{Sight: study}, func() bool { return rests }, func(answer []byte) { answers = append(answers, answer) }) {
+		if _, hasRefused := errors.AsType[*link.RemoteError](err); !hasRefused && g.m.topo.Live(node) {
+			slow = append(slow, node)
+		}
+	}
+	if !rests && asking.Err() != nil && (mustHear || len(slow) > 0 && mayArriveAt(slow)) {
 		return true
 	}
 	return lasts(ctx, func() bool { return slices.ContainsFunc(answers, lacks) })
@@ -85,21 +101,19 @@ func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, l
 
 // MayKnow reports whether another live node knows one of the instances, or has not answered before
 // ctx ends. It returns false before edition 7, because earlier releases do not answer.
-func (g *Gatherer) MayKnow(ctx context.Context, uids []string) bool {
+func (g *Gatherer) MayKnow(ctx context.Context, uids []string) (knows bool) {
 	if !g.m.cat.Reached(catalog.EditionArrivals) {
 		return false
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	denials := 0
-	asked := g.askLive(ctx, Request{Knows: uids}, func() bool { return true }, func(answer []byte) {
-		if string(answer) == "false" {
-			denials++
-		} else {
+	unheard := g.askLive(ctx, Request{Knows: uids}, func() bool { return true }, func(answer []byte) {
+		if string(answer) != "false" {
+			knows = true
 			cancel() // the others need not answer
 		}
 	})
-	return denials < asked
+	return knows || len(unheard) > 0
 }
 
 // trails reports whether this node has been behind others for long. An island has no leader, and
@@ -154,10 +168,20 @@ func (g *Gatherer) takesStores(n place.Node) bool {
 	return n.Data || n.Live && g.m.topo.Duty(n.ID).Duty == catalog.DutyDrained
 }
 
-// rests reports whether a study is known here and all sealed.
-func (g *Gatherer) rests(ctx context.Context, study string) bool {
-	s, err := g.m.cat.Study(ctx, study)
-	return err == nil && s.Unsealed == 0
+// rests reports whether a study is known here and all sealed, with the series that were moved to it.
+func (g *Gatherer) rests(ctx context.Context, study string) (isKnown bool) {
+	sources, err := catalog.SourcesOf(ctx, g.m.cat.Reader, study)
+	if err != nil {
+		return false
+	}
+	for _, source := range sources {
+		s, err := g.m.cat.Study(ctx, source)
+		if err != nil && !status.IsNotFound(err) || err == nil && s.Unsealed > 0 {
+			return false
+		}
+		isKnown = isKnown || err == nil
+	}
+	return isKnown
 }
 
 // awaitAnswered is askLive for a question that is answered by an index of the log, and waits until the highest is applied here. It reports whether every
@@ -184,41 +208,43 @@ func (g *Gatherer) AskLive(ctx context.Context, question Request, take func(answ
 
 // askLive asks all other nodes that are up and hold data at once, and hands take one answer after the other. Who does not answer before ctx ends, or is of
 // an older release that does not know the question, is left out; so is who is silent, if hurried says so then. hurried may be nil.
-// It returns how many nodes it has asked.
-func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func() bool, take func(answer []byte)) (count int) {
+// It returns why it has left out each such node.
+func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func() bool, take func(answer []byte)) (unheard map[place.NodeID]error) {
 	request, err := json.Marshal(question)
 	if err != nil {
-		return 0
+		return nil
 	}
+	unheard = map[place.NodeID]error{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, m := range g.m.topo.Placed() {
 		if m.ID == g.m.id.Node || !m.Live || !g.takesStores(m) {
 			continue
 		}
-		count++
 		asked.Go(func() { // ends with ctx at the latest
 			answer, err := g.askUnlessSilent(ctx, m.ID, request, hurried)
-			if err != nil {
-				return
-			}
 			mu.Lock()
 			defer mu.Unlock()
+			if err != nil {
+				unheard[m.ID] = err
+				return
+			}
 			take(answer)
 		})
 	}
 	asked.Wait()
-	return count
+	return unheard
 }
 
-// askUnlessSilent is a call that ends with context.Canceled when the node is silent and hurried says so.
+// askUnlessSilent is a call that ends with context.Canceled when the node is silent and hurried
+// says so, or when gossip calls the node down. If hurried is nil, only ctx ends it.
 func (g *Gatherer) askUnlessSilent(ctx context.Context, node place.NodeID, request []byte, hurried func() bool) ([]byte, error) {
-	rtt, connected := g.m.link.RTT(node)
-	if hurried == nil || !connected { // a dial takes its time
+	if hurried == nil {
 		return g.m.link.Call(ctx, node, link.KindAdmin, request)
 	}
+	rtt, connected := g.m.link.RTT(node) // a dial takes its time, and is no silence
 	packets := g.m.link.PacketsReceived(node)
-	if g.silent.still(node, packets, g.m.env.Now()) && hurried() {
+	if connected && g.silent.still(node, packets, g.m.env.Now()) && hurried() {
 		return nil, context.Canceled
 	}
 	var watching sync.WaitGroup
@@ -228,14 +254,13 @@ func (g *Gatherer) askUnlessSilent(ctx context.Context, node place.NodeID, reque
 	watching.Go(func() {
 		looks := 0
 		for range cluster.Ticks(ctx, silenceLook+2*rtt/silenceLooks) {
-			if looks++; g.m.link.PacketsReceived(node) != packets {
-				return
-			} else if looks == silenceLooks {
+			looks++
+			isSilent := connected && looks == silenceLooks && g.m.link.PacketsReceived(node) == packets
+			if isSilent {
 				g.silent.note(node, packets, g.m.env.Now())
-				if hurried() {
-					giveUp()
-				}
-				return
+			}
+			if isSilent && hurried() || !g.m.topo.Live(node) {
+				giveUp()
 			}
 		}
 	})

@@ -17,6 +17,8 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -140,6 +142,105 @@ func TestAStudyOnItsWayFromAnIslandIsNotCalledUnknown(t *testing.T) {
 		err := s.node("a1").Node().Archive().Delete(s.Context(), personPrincipal, curate.Removal{Study: o.study}, "test", true)
 		if err != nil && !errors.Is(err, status.ErrUnavailable) {
 			t.Errorf("%v; want the deletion, or the advice to try again", err)
+		}
+	})
+}
+
+// Site c hands over what it took as an island, and its answers queue up behind the images.
+func TestAStudyIsNotServedInPartWhileItsHolderAnswersLate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		const mixed, begun, fresh, sealed, unknown = "2.25.81", "2.25.82", "2.25.83", "2.25.84", "2.25.85"
+		s.grow("a1", mixed, 2)
+		s.grow("c1", begun, 2)
+		s.grow("a1", fresh, 2)
+		s.grow("c1", sealed, 2)
+		time.Sleep(10 * time.Second)
+		if err := s.node("a1").Node().Archive().Sealer().SealNow(t.Context(), sealed); err != nil {
+			t.Fatal(err)
+		}
+		s.ring.Net.Split("c1", "c2")
+		time.Sleep(time.Minute)
+		for i := range 600 {
+			s.put("c1", s.noiseIn("2.25.86", fmt.Sprint("2.25.86.1.", i), 8000))
+		}
+		for _, study := range []string{mixed, begun, unknown} {
+			s.grow("c1", study, 1)
+		}
+		s.ring.Net.Heal()
+		s.ring.Net.Change("c", Everywhere, func(p *Path) { p.Bandwidth = 20_000 })
+		time.Sleep(10 * time.Second)
+		check := func(when string, refused ...string) {
+			for _, study := range refused {
+				if count, err := s.listed("a1", study); !errors.Is(err, status.ErrUnavailable) {
+					t.Errorf("%s, study %s: %d images, %v; want a refusal", when, study, count, err)
+				}
+			}
+			for _, study := range []string{fresh, sealed} {
+				if count, err := s.listed("a1", study); count != 2 || err != nil {
+					t.Errorf("%s, study %s: %d images, %v; want both", when, study, count, err)
+				}
+			}
+		}
+		// The delay changes step by step, as that of a queue does. Gossip takes a jump for an outage.
+		delayBy := func(step time.Duration) {
+			for range 22 {
+				for _, site := range []string{"a", "b"} {
+					s.ring.Net.Change("c", site, func(p *Path) { p.Delay += step })
+				}
+				time.Sleep(500 * time.Millisecond)
+			}
+		}
+		delayBy(100 * time.Millisecond)
+		check("late answers", mixed, begun, unknown)
+
+		delayBy(-100 * time.Millisecond)
+		for _, what := range []query.Selection{{StudyInstanceUIDs: []string{sealed, begun}}, {SeriesInstanceUIDs: []string{begun + ".1"}}} {
+			if count, err := s.selected("a1", what); !errors.Is(err, status.ErrUnavailable) {
+				t.Errorf("%+v: %d images, %v; want a refusal", what, count, err)
+			}
+		}
+		mute := func(call member.Call, names ...string) {
+			for _, name := range names {
+				s.node(name).Node().Member().Handle(call, func(ctx context.Context, _ place.NodeID, _ member.Request) ([]byte, error) {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				})
+			}
+		}
+		mute(member.CallSight, "c1", "c2")
+		check("no answers", begun, unknown)
+
+		// An earlier release refuses the question. That is no reason to doubt what it has received.
+		mute(member.CallApplied, "c1")
+		s.node("a1").Node().Member().Handle(member.CallSight, func(context.Context, place.NodeID, member.Request) ([]byte, error) {
+			return nil, errors.ErrUnsupported
+		})
+		if count, err := s.listed("b1", fresh); count != 2 || err != nil {
+			t.Errorf("from an earlier release: %d images, %v; want both", count, err)
+		}
+
+		mute(member.CallApplied, "b1")
+		mute(member.CallSight, "b1")
+		if count, err := s.listed("c1", unknown); count != 1 || err != nil {
+			t.Errorf("at the node that has received the study: %d images, %v; want its image", count, err)
+		}
+	})
+}
+
+// The node that has received a study dies. The others have the second copies.
+func TestANewStudyIsServedRightAfterItsReceiverDied(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		s.grow("c1", "2.25.81", 2)
+		time.Sleep(10 * time.Second)
+		s.ring.Net.Isolate("c")
+		s.node("c1").Kill()
+		began := time.Now()
+		if count, err := s.listed("a1", "2.25.81"); count != 2 || err != nil || time.Since(began) > 5*time.Second {
+			t.Errorf("%d images after %s of virtual time, %v; want both, once the node counts as down", count, time.Since(began), err)
 		}
 	})
 }
