@@ -66,7 +66,7 @@ func (rep *Reporter) examineReplicas(note noting) {
 	if r, err := rep.member.Replicas(); err == nil && r.Nodes > 0 {
 		note("catalogs", worse(false, len(r.Differ) > 0), "The catalog of a node differs from the others: "+member.ReplicasRemedy+".", "the catalogs of %d nodes were compared at %s, and %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
 		if len(r.LeftOut) > 0 {
-			note("catalogs left out", HealthUnknown, "Start or upgrade these nodes. The comparison is repeated daily.",
+			note("catalogs left out", HealthUnknown, "If these nodes are down or run an earlier release, start or upgrade them. Otherwise wait for the next daily comparison.",
 				"the last comparison of the catalogs did not cover %s", strings.Join(r.LeftOut, ", "))
 		}
 	}
