@@ -382,6 +382,11 @@ func (r *testRing) awaitStatus(n *testNode, what string, ok func(health.Status) 
 	r.t.Helper()
 	var last health.Status
 	var lastErr error
+	defer func() {
+		if r.t.Failed() {
+			r.t.Logf("the last status of %s had the repair figures %+v, and the error %v", n.ID, last.Repair, lastErr)
+		}
+	}()
 	r.eventually("node "+n.ID+" "+what, func() bool {
 		last, lastErr = n.admin().Status(context.Background())
 		return lastErr == nil && ok(last)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 	"osteon/erasure/room"
 	"osteon/raft/catalog"
@@ -21,6 +22,9 @@ const (
 	demandSamples = 2048
 	// demandKept is how long one measurement serves, unless the archive grows by a tenth.
 	demandKept = 5 * time.Minute
+	// heldKept is that time for the bytes on each disk, while room is short. Repair turns free bytes
+	// into held ones. A node with an old figure would expect others to take shards that they refuse.
+	heldKept = 10 * time.Second
 )
 
 // measuredDemand is the last measurement.
@@ -32,6 +36,9 @@ type measuredDemand struct {
 	last      uint32 // the number of the last pack
 	hasIntake bool   // PerDay was measured since
 	failed    error
+
+	heldAt  time.Time
+	heldFor time.Duration // heldKept, or longer if the measurement is slow
 }
 
 // Reserve returns the room that background work must leave at each of the nodes. It follows from
@@ -65,7 +72,9 @@ func (v *View) measureDemand(ctx context.Context, withIntake bool) error {
 	last, err := cat.LastPack(ctx)
 	if err == nil && (now.Sub(d.at).Abs() >= demandKept || last-d.last > d.last/10) {
 		d.at, d.last, d.hasIntake = now, last, false
-		d.failed = d.measureHeld(ctx, cat)
+		d.failed = d.measureHeld(ctx, cat, orStill(v.cfg.Now))
+	} else if err == nil && withIntake && now.Sub(d.heldAt).Abs() >= d.heldFor {
+		err = d.measureHeld(ctx, cat, orStill(v.cfg.Now))
 	}
 	if withIntake && !d.hasIntake {
 		d.hasIntake, d.failed = true, errors.Join(d.failed, d.measureIntake(ctx, cat))
@@ -76,14 +85,16 @@ func (v *View) measureDemand(ctx context.Context, withIntake bool) error {
 	return errors.Join(err, d.failed)
 }
 
-func (d *measuredDemand) measureHeld(ctx context.Context, r *catalog.Reader) error {
+func (d *measuredDemand) measureHeld(ctx context.Context, r *catalog.Reader, now func() time.Time) error {
+	d.heldAt = now()
 	loads, err := catalog.DiskLoads(ctx, r)
+	d.heldFor = load.IdlePause(now().Sub(d.heldAt), heldKept)
 	if err != nil {
 		return err
 	}
 	d.Held = map[place.DiskID]int64{}
-	for slot, load := range loads {
-		d.Held[slot.Disk] += load.Bytes
+	for slot, held := range loads {
+		d.Held[slot.Disk] += held.Bytes
 	}
 	return nil
 }
