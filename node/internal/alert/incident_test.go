@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -192,6 +193,59 @@ func TestFlapping(t *testing.T) {
 		text := w.expect(0, "Critical", "Critical", "Critical", "Resolved", "Resolved")
 		wantText(t, text, "comes and goes")
 		w.expect(30*time.Minute, "Resolved")
+	})
+}
+
+// A held message must give the times of its outage, and not those of the hold or an earlier outage.
+func TestHeldMessagesGiveTheTimesOfTheOutage(t *testing.T) {
+	simulate(t, func(w *world) {
+		outage := func(site string) (began, ended time.Time) {
+			began = time.Now()
+			w.kill(site)
+			time.Sleep(3 * time.Minute)
+			w.start(site)
+			ended = time.Now()
+			time.Sleep(5 * time.Minute)
+			return began, ended
+		}
+		for range 3 {
+			outage("c")
+		}
+		outage("b")
+		w.collect(0)
+		began, ended := outage("c")
+		got := w.collect(time.Hour)
+		if len(got) != 2 || !strings.Contains(got[1].Subject, "Resolved: site c") {
+			t.Fatalf("got %+v, want the fault and its end", got)
+		}
+		isNear := func(a, b time.Time) bool { return a.Sub(b).Abs() <= roundEvery }
+		fault, end := got[0].Data.Incidents[0], got[1].Data.Incidents[0]
+		if !isNear(fault.Began, began) || !isNear(end.Began, began) || !isNear(end.Ended, ended) {
+			t.Errorf("began at %s and %s, ended at %s; want %s and %s", fault.Began, end.Began, end.Ended, began, ended)
+		}
+	})
+}
+
+// The fault pauses briefly, and returns as a consequence of an outage.
+func TestAnExcusedFaultDoesNotEndAtAnEarlierPause(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.fail("a1", stuck)
+		w.expect(promised, "Warning: repair is stuck")
+		w.fail("a1")
+		time.Sleep(2 * roundEvery)
+		w.kill("c")
+		w.fail("a1", stuck)
+		w.expect(long, "Critical: site c")
+		ended := time.Now()
+		w.start("c")
+		w.fail("a1")
+		var resolved []report
+		for _, m := range w.collect(long) {
+			resolved = append(resolved, m.Data.Incidents...)
+		}
+		if len(resolved) != 2 || slices.ContainsFunc(resolved, func(r report) bool { return r.Ended.Before(ended) }) {
+			t.Errorf("got %+v, want both faults to end after %s", resolved, ended)
+		}
 	})
 }
 

@@ -46,6 +46,8 @@ type incident struct {
 	Faults  []Fault   `json:"faults"`
 	Began   time.Time `json:"began"`
 	Changed time.Time `json:"changed"`
+	// Ended is when the fault was first seen gone. Earlier releases leave it out.
+	Ended time.Time `json:"ended,omitzero"`
 	// Recent counts the changes in a row that came within flapWindow of each other.
 	Recent int `json:"recent"`
 	// Notified lists the IDs of the receivers that have this revision. See also deferredMark.
@@ -82,7 +84,7 @@ func later(a, b incident) incident {
 	a.Worsened = max(a.Worsened, b.Worsened)
 	b.Worsened = a.Worsened
 	if a.sameChange(b) {
-		b.Notified = union(a.Notified, b.Notified)
+		b.Notified, b.Ended = union(a.Notified, b.Notified), cmp.Or(b.Ended, a.Ended)
 		return b
 	}
 	if cmp.Or(a.Revision-b.Revision, len(a.Notified)-len(b.Notified),

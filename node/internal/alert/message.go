@@ -162,7 +162,7 @@ func messageID(r record, about any) string {
 func reportsOf(incidents map[string]incident) []report {
 	reports := []report{}
 	for _, in := range incidents {
-		r := report{Fault: in.Faults[0], Began: in.Began, Ended: in.Changed}
+		r := report{Fault: in.Faults[0], Began: in.Began, Ended: cmp.Or(in.Ended, in.Changed)}
 		if in.isOpen() {
 			r.Ended, r.Flapping, r.Consequences = time.Time{}, in.flaps(), in.Faults[1:]
 		}

@@ -27,7 +27,7 @@ func TestGoldenFormats(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	for _, name := range []string{"ledger-v1.json", "ledger-v1-deferred.json"} {
+	for _, name := range []string{"ledger-v1.json", "ledger-v1-deferred.json", "ledger-v1-ended.json"} {
 		want, r := readGolden(t, name), &replica{ledger: newLedger()}
 		if err := r.merge([]byte(want)); string(r.encode()) != want {
 			t.Errorf("got %s, %v; want %s", r.encode(), err, want)

@@ -24,8 +24,8 @@ type watch struct {
 	round int
 	// sightings counts how often each part was seen lately.
 	sightings map[partID]sighting
-	// absent counts for how many rounds a part of an open incident was not seen.
-	absent map[partID]int
+	// absent counts since when, and for how many rounds, a part of an open incident was not seen.
+	absent map[partID]sighting
 	// excused holds the last round in which a fault counted as a consequence of an outage.
 	excused map[string]int
 	// down names the nodes that did not answer in the last round.
@@ -52,7 +52,7 @@ type sighting struct {
 
 func newWatch() *watch {
 	return &watch{
-		sightings: map[partID]sighting{}, absent: map[partID]int{}, excused: map[string]int{},
+		sightings: map[partID]sighting{}, absent: map[partID]sighting{}, excused: map[string]int{},
 		putOff: map[string]int{},
 	}
 }
@@ -83,6 +83,7 @@ func (w *watch) observe(l *ledger, v view) {
 	for _, f := range v.faults {
 		isNew := !l.Incidents[f.Key].isOpen()
 		if w.excuses(f, l.Incidents[outageKey], v) || isNew && open >= incidentsMax {
+			w.forgetAbsence(f.Key)
 			continue
 		}
 		if isNew {
@@ -150,14 +151,19 @@ func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faul
 		delete(w.absent, partID{key, rebuildPart}) // it stays until a new fault takes its place
 	}
 	began, grew := w.countNew(key, in, seen, now)
-	switch shrank := w.countGone(key, in, seen); {
+	ended, shrank := w.countGone(key, in, seen, now)
+	switch {
 	case grew: // also takes the parts that were seen a round later, such as the rest of a site
 		if in.isOpen() {
 			in.Worsened++
-		} else {
-			in.Began = began
 		}
-		in.Parts = slices.DeleteFunc(union(in.Parts, seen), func(part string) bool { return part == rebuildPart })
+		if !slices.ContainsFunc(in.Parts, func(part string) bool { return slices.Contains(seen, part) }) {
+			in.Began = began // also if the incident is held open for an earlier fault
+		}
+		in.Parts = slices.DeleteFunc(union(in.Parts, seen), func(part string) bool {
+			// A part that only the hold has kept is dropped, so that its return is news.
+			return part == rebuildPart || w.absent[partID{key, part}].count >= confirmRounds
+		})
 	case shrank && rebuilds:
 		in.Parts = []string{rebuildPart}
 	case shrank:
@@ -165,8 +171,8 @@ func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faul
 	default:
 		return
 	}
-	if in.isOpen() {
-		in.Faults = faults
+	if in.Ended = ended; in.isOpen() {
+		in.Faults, in.Ended = faults, time.Time{}
 	}
 	if now.Sub(in.Changed).Abs() > flapWindow {
 		in.Recent = 0
@@ -177,7 +183,11 @@ func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faul
 	in.Revision, in.Recent, in.Notified = in.Revision+1, in.Recent+1, nil
 	l.Incidents[key] = in
 	maps.DeleteFunc(w.sightings, func(id partID, _ sighting) bool { return id.key == key })
-	maps.DeleteFunc(w.absent, func(id partID, _ int) bool { return id.key == key })
+	w.forgetAbsence(key)
+}
+
+func (w *watch) forgetAbsence(key string) {
+	maps.DeleteFunc(w.absent, func(id partID, _ sighting) bool { return id.key == key })
 }
 
 // countNew reports whether a part that the incident lacks was seen often enough, and since when.
@@ -198,22 +208,27 @@ func (w *watch) countNew(key string, in incident, seen []string, now time.Time) 
 	return time.Time{}, false
 }
 
-// countGone reports whether parts of the incident are gone, and all of those for long enough. The
-// nodes of a site that return one by one thus make one message.
-func (w *watch) countGone(key string, in incident, seen []string) bool {
-	var rounds []int
+// countGone reports whether parts of the incident are gone, all of those for long enough, and when
+// the last one went. The nodes of a site that return one by one thus make one message.
+func (w *watch) countGone(key string, in incident, seen []string, now time.Time) (time.Time, bool) {
+	var last sighting
 	for _, part := range in.Parts {
 		id := partID{key, part}
 		if slices.Contains(seen, part) {
 			delete(w.absent, id)
 			continue
 		}
-		w.absent[id]++
-		rounds = append(rounds, w.absent[id])
+		s := w.absent[id]
+		if s.count++; s.count == 1 {
+			s.first = now
+		}
+		if w.absent[id] = s; last.count == 0 || s.count < last.count {
+			last = s
+		}
 	}
 	needed := confirmRounds
 	if in.flaps() {
 		needed = flapRounds
 	}
-	return len(rounds) > 0 && slices.Min(rounds) >= needed
+	return last.first, last.count >= needed
 }
