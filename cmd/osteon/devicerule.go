@@ -164,6 +164,6 @@ func (c ruleRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 		return err
 	}
 	return g.print(map[string]string{"name": c.Name, "state": "removed"}, func(w io.Writer) {
-		fmt.Fprintf(w, "%[1]s removed. To undo its corrections, run: osteon qc undo --rule %[1]s --why REASON --dry-run\n", term.Escape(c.Name))
+		fmt.Fprintf(w, "%[1]s removed. To undo its corrections, run: osteon qc undo --rule %[1]s --reason TEXT --dry-run\n", term.Escape(c.Name))
 	})
 }

@@ -46,7 +46,7 @@ func (g *Globals) correct(ctx context.Context, req admin.CorrectionRequest, flag
 			printTouched(w, *c.Touched)
 			fmt.Fprintf(w, "Changed %s.\n", studiesText(c.Touched.Studies))
 		}
-		fmt.Fprintf(w, "To undo this: osteon qc undo %d --why REASON\n", c.Number)
+		fmt.Fprintf(w, "To undo this: osteon qc undo %d --reason TEXT\n", c.Number)
 	})
 }
 

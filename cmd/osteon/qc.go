@@ -75,7 +75,7 @@ func printQuestion(w io.Writer, q admin.Question) {
 		fmt.Fprintln(w, "keep and serve settle all instances of the study that name this patient; both settles the series.")
 		return
 	}
-	fmt.Fprintf(w, "next      osteon qc resolve %s keep --why TEXT (or serve to use this version, or both to serve both)\n", q.ID)
+	fmt.Fprintf(w, "next      osteon qc resolve %s keep --reason TEXT (or serve to use this version, or both to serve both)\n", q.ID)
 }
 
 // printStudyQuestion prints a study that contradicts its patient or its order.

@@ -328,7 +328,7 @@ func removalError(err error) error {
 	case errors.Is(err, catalog.ErrLimited):
 		return fmt.Errorf("%w: %w; continue tomorrow, or have two approvers raise the limit (osteon erase limits)", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrUnsigned):
-		return fmt.Errorf("%w: %w; file a request with osteon study erase or osteon study release --reason WHY, and have it approved with osteon erase approve", status.ErrConflict, err)
+		return fmt.Errorf("%w: %w; file a request (osteon study erase --reason WHY to delete, osteon study release --reason WHY to end a hold), and have it approved with osteon erase approve", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrRaced):
 		return fmt.Errorf("%w: %w", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrInvalid):
