@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"golang.org/x/sync/errgroup"
@@ -104,7 +105,8 @@ func isClient(p catalog.Principal) bool {
 	return p.Kind != catalog.PrincipalSystem && p.Kind != catalog.PrincipalNode
 }
 
-// gatherAll is Config.Gather within gatherMax. It is late if this node or a live one is slow.
+// gatherAll is Config.Gather within gatherMax. It is late if this node or a live one is slow. A
+// hurried caller is a reader, whose answer must say if a node was left out.
 func (v *View) gatherAll(ctx context.Context, study string, hurried bool) (all, isLate bool) {
 	if v.cfg.Gather == nil {
 		return true, false
@@ -112,7 +114,10 @@ func (v *View) gatherAll(ctx context.Context, study string, hurried bool) (all, 
 	ctx, cancel := context.WithTimeout(ctx, gatherMax)
 	defer cancel()
 	all = v.cfg.Gather(ctx, study, hurried)
-	return all, ctx.Err() != nil
+	if isLate = ctx.Err() != nil; hurried && (isLate || !all) && !errors.Is(ctx.Err(), context.Canceled) {
+		NoteUnheard(ctx)
+	}
+	return all, isLate
 }
 
 // GatherAll is Gather for a caller that will change the study. It also waits for silent nodes, up

@@ -22,6 +22,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb/internal/remux"
 	"osteon/dicomsvc/ingest"
@@ -311,10 +312,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, v *visit) (target
 	h.Set("Cache-Control", "private, no-cache")
 	h.Add("Vary", "Accept, Accept-Encoding, Authorization")
 	req := &request{
-		Request: r, target: t, who: who, params: params,
+		Request: r.WithContext(cluster.WatchUnheard(r.Context())), target: t, who: who, params: params,
 		accept: acceptOf(r, valuesOf(params, "accept")), root: s.rootOf(r),
 	}
-	if bad = s.dispatch(w, req); bad != nil {
+	warner := &unheardWriter{ResponseWriter: w, request: req}
+	defer warner.warn() // for a problem, or an answer without a body
+	if bad = s.dispatch(warner, req); bad != nil {
 		req.recordUnsent(s.archive)
 	}
 	return t, bad

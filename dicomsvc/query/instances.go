@@ -83,26 +83,30 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 		if err == nil {
 			incomplete := s.await(ctx, c.Who, access.Retrieve, sel)
 			yield = untilStopped(yield, &incomplete)
-			out, found, offered := s.finder.handover(&c, sel), false, false
+			out, offered, more := s.finder.handover(&c, sel), false, true
+			missing, found := len(sel.SOPInstanceUIDs), map[string]bool{} // of the named instances
 			var refused error
 			visit := func(in *retrieve.Instance) bool {
-				found = true
+				if missing > 0 {
+					missing, found[in.SOPInstanceUID] = missing-1, true
+				}
 				var allowed bool
 				allowed, refused = out.allows(ctx, in)
 				offered = offered || allowed
 				wanted := allowed && (sel.Filter == nil || sel.Filter(in))
-				return refused == nil && (!wanted || yield(Offer{in, out}, nil))
+				more = refused == nil && (!wanted || yield(Offer{in, out}, nil))
+				return more
 			}
-			named := len(sel.SOPInstanceUIDs) > 0
-			if !named { // all there are
+			if missing == 0 { // all there are
 				err = s.awaitWhole(ctx, c.Who, sel)
 			}
 			if err == nil {
 				err = s.finder.selected(ctx, c.Who, sel, visit)
 			}
-			if named && !found && err == nil {
+			if missing > 0 && more && err == nil {
 				behind := s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...)
-				if err = s.finder.selected(ctx, c.Who, sel, visit); !found {
+				err = s.finder.selected(ctx, c.Who, sel, func(in *retrieve.Instance) bool { return found[in.SOPInstanceUID] || visit(in) })
+				if missing > 0 && more {
 					err = cmp.Or(err, behind)
 				}
 			}

@@ -74,6 +74,8 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		if !asked && c.Study != "" && s.cfg.Ring.IsGrowing(ctx, c.Study) {
 			s.cfg.Ring.Gather(ctx, c.Who, c.Study)
 			asked = true
+		} else if c.Study != "" {
+			s.cfg.Ring.NoteLostSite(ctx)
 		}
 		for more := true; more && err == nil; {
 			more, err = s.searchOn(ctx, &c, search, seen)

@@ -31,7 +31,7 @@ func (s *Server) describeRing(ctx context.Context, c *caller, yield func(*dicom.
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
-	return s.complete()
+	return s.complete(ctx)
 }
 
 // addDossier completes the answer about a study.

@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/audit/recorder"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/hl7/reports"
@@ -245,7 +246,7 @@ func (s *Server) addressee(c *caller, id *dicom.Dataset) *query.Addressee {
 // peer reads. Statuses: FF00, or FF01 where a key is not supported; 0000; A900 with the element at fault;
 // A700; 0124; C000; FE00 after a C-CANCEL.
 func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dicom.Dataset, uint16) error) dimse.Result {
-	ctx = recorder.WithIdentifier(ctx, r.SOPClass, r.Identifier)
+	ctx = cluster.WatchUnheard(recorder.WithIdentifier(ctx, r.SOPClass, r.Identifier))
 	c := callerOf(r.Session)
 	if slices.Contains(worklists, r.SOPClass) {
 		return s.findWork(ctx, c, r, yield)
@@ -316,18 +317,21 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
-	return s.complete()
+	return s.complete(ctx)
 }
 
 // complete is the final response to a query whose matches were all sent.
-func (s *Server) complete() dimse.Result {
-	return dimse.Result{Status: dimse.StatusSuccess, ErrorComment: s.stale()}
+func (s *Server) complete(ctx context.Context) dimse.Result {
+	return dimse.Result{Status: dimse.StatusSuccess, ErrorComment: s.stale(ctx)}
 }
 
 // stale is the Error Comment of answers that may lack what was stored elsewhere (design P7), "" when they do not: no status says that.
-func (s *Server) stale() string {
+func (s *Server) stale(ctx context.Context) string {
 	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
 		return fmt.Sprintf("may be incomplete: this node is %d s behind the others", seconds)
+	}
+	if cluster.WasUnheard(ctx) {
+		return "may be incomplete: not every node of the archive answered"
 	}
 	return ""
 }

@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -253,7 +254,7 @@ func (t *transfer) report() (stop func()) {
 // of, A702 when nothing could be sent, FE00 after a C-CANCEL; with the instances that failed.
 func (t *transfer) result(ctx context.Context) dimse.Result {
 	n := t.count()
-	r := dimse.Result{Status: dimse.StatusSuccess, Counters: &n, FailedInstances: t.failed, ErrorComment: t.server.stale()}
+	r := dimse.Result{Status: dimse.StatusSuccess, Counters: &n, FailedInstances: t.failed, ErrorComment: t.server.stale(ctx)}
 	switch {
 	case ctx.Err() != nil && n.Remaining > 0:
 		r.Status = dimse.StatusCancel
@@ -298,7 +299,7 @@ func finishing(ctx context.Context, grace time.Duration) (work context.Context, 
 // Statuses: those of result; A701 when the instances cannot be listed; A900 with the
 // element at fault; 0124; C000.
 func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) dimse.Result {
-	ctx = access.WithRequest(ctx, &access.Request{Operation: "C-GET"})
+	ctx = access.WithRequest(cluster.WatchUnheard(ctx), &access.Request{Operation: "C-GET"})
 	t, err := s.begin(ctx, &r.FindRequest, dimse.CGetRQ, &g.Progress)
 	if err != nil {
 		return notBegun(err)

@@ -48,5 +48,5 @@ func (s *Server) findWork(ctx context.Context, c *caller, r *dimse.FindRequest, 
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
-	return s.complete()
+	return s.complete(ctx)
 }

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/node/config"
 	"osteon/node/listen"
 )
@@ -114,6 +115,9 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 	}
 	if err != nil {
 		return nil, err
+	}
+	if response.Header.Get(warningHeader) == cluster.UnheardCode {
+		cluster.NoteUnheard(ctx)
 	}
 	if response.StatusCode == http.StatusOK {
 		return response, nil

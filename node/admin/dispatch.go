@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -13,7 +14,7 @@ import (
 // dispatch serves one route. It authorizes the caller before any of the body is read.
 func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r, badReason := withReason(r)
+		r, badReason := withReason(r.WithContext(cluster.WatchUnheard(r.Context())))
 		v, r := beginVisit(route, r)
 		permit, err := s.guard.Begin(caller(r), route.Action)
 		if route.Action == Anyone || route.Action == SignedIn && permit.Who.Kind != catalog.PrincipalAnonymous {
@@ -30,7 +31,7 @@ func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Princi
 		}
 		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body, request: r, header: w.Header(), visit: v}
 		maps.DeleteFunc(c.query, func(name string, _ []string) bool { return !slices.Contains(route.Query, name) })
-		out := &response{ResponseWriter: w}
+		out := &response{ResponseWriter: w, ctx: c.ctx}
 		if err = badReason; err == nil {
 			err = route.serve(out, c)
 		}
@@ -42,6 +43,7 @@ func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Princi
 		case route.Answer.Format == FormatRedirect && isNavigation(r):
 			returnToSignIn(w, r, err)
 		default:
+			out.warn()
 			writeAdminError(w, r, err)
 		}
 	}

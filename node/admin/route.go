@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/textfile"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -208,10 +209,22 @@ func (h Handler) onPort() Handler {
 // A response remembers whether any part of the answer has been written.
 type response struct {
 	http.ResponseWriter
+	ctx     context.Context // of the request
 	started bool
 }
 
+// warningHeader has the codes of an answer's warnings, as in DICOMweb.
+const warningHeader = "Osteon-Warning"
+
+// warn adds the warnings to the header, unless that has left.
+func (w *response) warn() {
+	if !w.started && cluster.WasUnheard(w.ctx) {
+		w.Header().Set(warningHeader, cluster.UnheardCode)
+	}
+}
+
 func (w *response) Write(p []byte) (int, error) {
+	w.warn()
 	w.started = true
 	return w.ResponseWriter.Write(p)
 }

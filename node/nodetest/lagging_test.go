@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
@@ -45,6 +46,23 @@ func (s *scenario) selected(at string, what query.Selection) (count int, _ error
 		count++
 	}
 	return count, nil
+}
+
+// wantNoSilentPart wants a retrieval to get all images of a study, a warning or a refusal.
+func (s *scenario) wantNoSilentPart(t *testing.T, when, at, study string, all int) {
+	t.Helper()
+	ctx, count := cluster.WatchUnheard(s.Context()), 0
+	for _, err := range s.node(at).Node().Archive().Instances(ctx, person("ann"), query.Selection{StudyInstanceUIDs: []string{study}}) {
+		if errors.Is(err, status.ErrUnavailable) {
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		count++
+	}
+	if count != all && !cluster.WasUnheard(ctx) {
+		t.Errorf("%s, study %s: %d of %d images without a warning", when, study, count, all)
+	}
 }
 
 // fetchedElsewhere is a study of an old archive that another node has just copied.
@@ -211,6 +229,7 @@ func TestAStudyIsNotServedInPartWhileItsHolderAnswersLate(t *testing.T) {
 		}
 		mute(member.CallSight, "c1", "c2")
 		check("no answers", begun, unknown)
+		s.wantNoSilentPart(t, "no answers", "a1", mixed, 3)
 
 		// An earlier release refuses the question. That is no reason to doubt what it has received.
 		mute(member.CallApplied, "c1")
@@ -227,6 +246,49 @@ func TestAStudyIsNotServedInPartWhileItsHolderAnswersLate(t *testing.T) {
 			t.Errorf("at the node that has received the study: %d images, %v; want its image", count, err)
 		}
 	})
+}
+
+// The line of site c changes at once, so gossip calls its nodes down and up in turn.
+func TestAStudyThatASlowOrCutOffSiteHasAddedToComesWithAWarning(t *testing.T) {
+	t.Parallel()
+	for _, delay := range []time.Duration{2200 * time.Millisecond, 5200 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			s := priorsRing(t, 2, 1<<30)
+			const growing, sealed = "2.25.81", "2.25.82"
+			s.grow("a1", growing, 2)
+			s.grow("a1", sealed, 2)
+			time.Sleep(10 * time.Second)
+			if err := s.node("a1").Node().Archive().Sealer().SealNow(t.Context(), sealed); err != nil {
+				t.Fatal(err)
+			}
+			whole := cluster.WatchUnheard(s.Context())
+			if err := s.node("a1").Node().Archive().Ring().AwaitWhole(whole, person("ann"), growing, sealed); err != nil || cluster.WasUnheard(whole) {
+				t.Errorf("a whole ring warns or refuses: %v", err)
+			}
+			s.ring.Net.Split("c1", "c2")
+			time.Sleep(time.Minute)
+			for i := range 200 {
+				s.put("c1", s.noiseIn("2.25.86", fmt.Sprint("2.25.86.1.", i), 8000))
+			}
+			s.grow("c1", growing, 1)
+			s.grow("c1", sealed, 1)
+			check := func(when string) {
+				s.wantNoSilentPart(t, when, "a1", growing, 3)
+				s.wantNoSilentPart(t, when, "a1", sealed, 3)
+			}
+			check("cut off")
+			s.ring.Net.Heal()
+			s.ring.Net.Change("c", Everywhere, func(p *Path) { p.Bandwidth = 20_000 })
+			time.Sleep(10 * time.Second)
+			for _, site := range []string{"a", "b"} {
+				s.ring.Net.Change("c", site, func(p *Path) { p.Delay = delay })
+			}
+			for range 10 {
+				check(fmt.Sprint("a delay of ", delay))
+				time.Sleep(3 * time.Second)
+			}
+		})
+	}
 }
 
 // The node that has received a study dies. The others have the second copies.

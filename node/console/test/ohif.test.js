@@ -119,4 +119,9 @@ test("slices come from any node while the one that received them is dead", async
   await eventually("OHIF has every slice", () => frames.size === unissued.files.length || failures.length > 0);
   assert.deepEqual(failures, []);
   assert.deepEqual(await listedStudies(page, "Unissued CT"), ["Unissued CT"]);
+
+  const warning = page.getByText("The newest images of this study may be missing.");
+  await warning.waitFor();
+  await page.goto(`${proxy.address}/#/studies/${unissued.uid}`);
+  await warning.waitFor();
 });

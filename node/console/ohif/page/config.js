@@ -50,6 +50,8 @@ const cautions = () => [
   ["mixed-patients", t("Some images of this study name another patient. Ask a curator.")],
   ["newer-version-waits", t("A device has sent this study again with changes. You see the earlier version.")],
   ["images-missing", t("This study is incomplete. Some announced images have not arrived.")],
+  ["node-unheard", t("A part of the archive does not answer. The newest images of this study may be missing.")],
+  ["stale", t("A part of the archive does not answer. The newest images of this study may be missing.")],
   ["patient-unchecked", t("The archive could not check whose study this is. Reload the page.")],
 ];
 let warnedOf = "";

@@ -85,7 +85,7 @@ function chooser(link, found, choose) {
  * @returns {HTMLElement}
  */
 function studyView(link, uid, signal) {
-  return load(signal, (options) => fetchStudy(uid, options), ({ study, series, missing, resent }) => {
+  return load(signal, (options) => fetchStudy(uid, options), ({ study, series, missing, resent, stale, unheard }) => {
     if (!study || series.length === 0) {
       return [pageHeader(t("Shared images")), empty(t("This study has nothing to show"),
         t("Its files could not be shared, or they are no longer in the archive. Ask the sender."))];
@@ -102,6 +102,7 @@ function studyView(link, uid, signal) {
       }),
       resent && banner("warn", t("These images may be corrected"), h("p", null, t("The hospital has a newer version to check."))),
       missingBanner(series, missing),
+      (stale || unheard) && banner("warn", t("A part of the archive does not answer. The newest images of this study may be missing.")),
       seriesBrowser(series, name, signal),
     ];
   });

@@ -62,6 +62,7 @@ export default function studyPage({ params: { uid }, signal }) {
         h("p", null, t("They are stored on nodes that this node cannot reach now. Use another site, or try again later."))),
       is.stale && banner("warn", t("This node is cut off from the other sites"),
         h("p", null, t("Images and changes that arrived elsewhere since then may be missing here."))),
+      is.unheard && banner("warn", t("A part of the archive does not answer. The newest images of this study may be missing.")),
       may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing,
         (one, image) => [keyImageButton(image, reload), fineActions({ study: uid, patient: patientName(study), series: one, image }, reload)]),
       h("div", { class: "grid study-cards" },

@@ -153,7 +153,7 @@ function findStrays(uid, { matches, warnings }, options) {
  * @param {string} uid
  * @param {Options} options
  * @returns {Promise<{study: Dataset | undefined, series: Series[], stale: boolean, incomplete: boolean, doubted: boolean,
- *   resent: boolean, missing: number}>}
+ *   resent: boolean, unheard: boolean, missing: number}>}
  */
 export async function fetchStudy(uid, options) {
   const [studies, series] = await Promise.all([
@@ -168,6 +168,7 @@ export async function fetchStudy(uid, options) {
     missing: series.missing,
     study: studies.matches.find((match) => text(match, "0020000D") === uid),
     stale: studies.stale,
+    unheard: series.warnings.includes("node-unheard"),
     incomplete: series.incomplete,
     series: series.matches.map((match, i) => ({
       stray: strays[i],
