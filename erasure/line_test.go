@@ -137,13 +137,15 @@ func onALine(t *testing.T, mbit int64, rtt time.Duration, test func(*lineTest)) 
 	})
 }
 
+// The time depends on which of the five readers runs first, and the Go scheduler decides that. The
+// worst orders need 12, 8 and 10 more round trips. Without reading ahead, they are 145, 20 and 28.
 func TestAColdPackFillsTheLine(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		mbit  int64
 		rtt   time.Duration
 		trips time.Duration // beyond the time that the bytes need
-	}{{20, 25 * time.Millisecond, 20}, {100, 25 * time.Millisecond, 6}, {10_000, 225 * time.Millisecond, 10}} {
+	}{{20, 25 * time.Millisecond, 20}, {100, 25 * time.Millisecond, 12}, {10_000, 225 * time.Millisecond, 15}} {
 		onALine(t, row.mbit, row.rtt, func(l *lineTest) {
 			limit := 50 * testSlice * time.Second / time.Duration(l.line.rate)
 			for _, when := range []string{"first", "second", "third"} { // the reader becomes heavy
