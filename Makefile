@@ -34,7 +34,8 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 TEST_STAGES := test-packages
 REST_STAGES := deps compile-rest check test-rings test-full+test-simulated+cross-short test-console+sim-short+sim-race
 RELEASE_STAGES := artifacts upgrades planted chaos soak-short load crashpoints damage sim-more life fuzz-short race video dense corpus-pages samba minio journey lab guide helm-test compose-test
-RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
+# One commit for each edition of the catalog, from 4 to 7.
+RELEASES := 33c290f 5f0cbb5 6a289a5 ced65020
 
 .PHONY: help
 help: # print the targets
@@ -126,8 +127,8 @@ compile-rest:
 
 LISTED = $(shell $(GO) list -e -f '{{if or .Error .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(PACKAGES))
 # The packages whose tests run simulated rings. Each links the whole node, and many compile parts of
-# it again. cmd/released only names the simulation's API.
-RINGS = $(filter-out osteon/cmd/released $(addprefix osteon/,$(SIMULATED)),$(shell $(GO) list -e \
+# it again.
+RINGS = $(filter-out $(addprefix osteon/,$(SIMULATED)),$(shell $(GO) list -e \
 	-f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' $(PACKAGES) | awk '/ osteon\/node\/nodetest / { print $$1 }'))
 UNTAGGED = $(ROOMY) $(TIER) -no-skips -- $(KEEP) $(TESTFLAGS) -timeout 20m -p 3 -parallel 6
 

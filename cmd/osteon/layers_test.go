@@ -24,8 +24,6 @@ var rooms = map[string]int{
 	"cmd/licences":                 34,
 	"cmd/internal/licence":         0,
 	"cmd/tier":                     34,
-	"cmd/released":                 34,
-	"cmd/internal/releasetest":     0,
 	"cmd/osteon/devring":           33,
 	"cmd/osteon/credential":        33,
 	"cmd/osteon/internal/bundle":   33,
@@ -225,7 +223,7 @@ var rooms = map[string]int{
 
 // forTests reports whether a package exists for tests alone. Any test may import it.
 func forTests(pkg string) bool {
-	return pkg == "node/nodetest" || pkg == "cmd/internal/releasetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
+	return pkg == "node/nodetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
 }
 
 // gates names, for each engine, the only packages that may import it.
@@ -286,8 +284,8 @@ var seams = map[string][]string{
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile", "node/internal/certfile"},
 	"os.OpenFile":             {"cmd/osteon", "cmd/osteon/save", "bench"},
 	"os.Create":               {"cmd/osteon", "bench"},
-	"os.ReadFile":             {"cmd/released", "cmd/ohifpack", "cmd/osteon", "node/auth", "bench"},
-	"os.WriteFile":            {"cmd/licences", "cmd/released", "cmd/ohifpack", "cmd/osteon", "bench"},
+	"os.ReadFile":             {"cmd/ohifpack", "cmd/osteon", "node/auth", "bench"},
+	"os.WriteFile":            {"cmd/licences", "cmd/ohifpack", "cmd/osteon", "bench"},
 	"os.Getenv":               {"cmd/osteon"},
 	"net.Dial":                {"cmd/osteon", "bench"},
 	"net.DialTimeout":         {"cmd/osteon", "node/config", "bench"},

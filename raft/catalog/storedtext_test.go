@@ -1,4 +1,4 @@
-package main
+package catalog
 
 import (
 	"os"
@@ -18,7 +18,7 @@ func TestStoredRefusalsKeepTheirWords(t *testing.T) {
 		return string(text)
 	}
 	var source strings.Builder
-	files, _ := filepath.Glob("../../raft/catalog/*.go") // the pattern is valid
+	files, _ := filepath.Glob("*.go") // the pattern is valid
 	for _, path := range files {
 		if !strings.HasSuffix(path, "_test.go") {
 			source.WriteString(read(path))
