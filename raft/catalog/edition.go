@@ -8,7 +8,7 @@ import (
 
 // Edition counts the releases that brought new commands. A program stops at a command that it does not know, so a ring uses those of an edition
 // only when all of its nodes have reached it: see Config.Edition.
-const Edition = 7
+const Edition = 8
 
 // EditionNarrow is the first edition that uses place.Narrow. An older node would reseal such packs.
 const EditionNarrow = 6
