@@ -110,6 +110,7 @@ var rooms = map[string]int{
 	"dicomsvc/access":              6,
 	"dicomsvc/load":                6,
 	"dicomsvc/status":              5,
+	"dicomsvc/verdict":             6,
 	"raft/setting":                 5,
 
 	"node/hospital":        29,
