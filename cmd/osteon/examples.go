@@ -197,6 +197,16 @@ var examples = map[string][]example{
 	"qc issuer": {
 		{"Count the studies of OLDPACS that came without its issuer.", `osteon qc issuer OLDPACS --reason "its own IDs" --dry-run`},
 	},
+	"qc incomplete list": {
+		{"List the studies that lack images which CT1 announced.", "osteon qc incomplete list --device CT1"},
+	},
+	"qc incomplete accept": {
+		{"Accept a study without its missing images.", `osteon qc incomplete accept 2.25.1234567 --reason "the scanner no longer has them"`},
+		{"Accept all incomplete studies of CT1.", `osteon qc incomplete accept --all --device CT1 --reason "its disk failed"`},
+	},
+	"qc incomplete excuse": {
+		{"Stop counting what CT1 announces.", `osteon qc incomplete excuse CT1 --reason "it lists its raw data"`},
+	},
 	"qc show": {
 		{"See what differs; take the ID from osteon qc list.", "osteon qc show digest-3fa85f6457174562"},
 	},

@@ -21,6 +21,8 @@ type qcCmd struct {
 	Discard qcDiscardCmd `cmd:"" help:"Permanently delete the conflicting versions of a question. The served versions stay."`
 	History qcHistoryCmd `cmd:"" help:"List all answers and corrections, including those that were undone."`
 	Undo    qcUndoCmd    `cmd:"" help:"Undo one answer or correction, or many by batch, sender, user, ID table or time. An answered question opens again."`
+
+	Incomplete incompleteCmd `cmd:"" help:"List the studies that lack announced images, and accept them as complete."`
 }
 
 type qcShowCmd struct {

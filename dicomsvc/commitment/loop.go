@@ -132,7 +132,7 @@ func (s *Service) lookAt(ctx context.Context, c *commitment, open map[[16]byte]*
 				uids = append(uids, ref.SOPInstance)
 			}
 		}
-		s.cfg.Missing.Listed(uids)
+		s.cfg.Missing.Listed(c.AE, uids)
 	}
 	for _, study := range found.wait {
 		s.commitments.want(study, now.Add(2*commitmentLookMax))

@@ -61,6 +61,7 @@ func (a Arrivals) Run(ctx context.Context) {
 }
 
 func (a Arrivals) follow(ctx context.Context, changes []catalog.ChangeEntry) error {
+	ring := a.Service.cfg.Ring
 	isChanged := map[string]bool{} // by more than new instances
 	for _, c := range changes {
 		if uid := c.StudyInstanceUID; c.Kind != catalog.ChangeSealed && uid != "" {
@@ -68,7 +69,7 @@ func (a Arrivals) follow(ctx context.Context, changes []catalog.ChangeEntry) err
 		}
 	}
 	for _, uid := range slices.Sorted(maps.Keys(isChanged)) {
-		err := a.recount(ctx, uid)
+		err := missing.Recount(ctx, ring.Records(), ring.AsNode(), uid)
 		if isChanged[uid] && err == nil {
 			err = a.finishOrders(ctx, uid)
 		}
@@ -80,51 +81,17 @@ func (a Arrivals) follow(ctx context.Context, changes []catalog.ChangeEntry) err
 }
 
 func (a Arrivals) followSteps(ctx context.Context, seen *uint64) error {
-	c := a.Service.cfg.Catalog
-	events, _, err := c.WorkEvents(ctx, *seen, classifyAtOnce)
+	cfg := &a.Service.cfg
+	events, _, err := cfg.Catalog.WorkEvents(ctx, *seen, classifyAtOnce)
 	for i := 0; i < len(events) && err == nil; i++ {
-		var messages []catalog.PerformedMessage
 		if uid := events[i].Performed; uid != "" {
-			messages, err = c.Performed(ctx, uid)
-		}
-		if err = unlessNotFound(err); len(messages) > 0 {
-			for _, step := range messages[0].Steps {
-				err = cmp.Or(err, a.recount(ctx, step.StudyInstanceUID))
-			}
+			err = missing.RecountStep(ctx, cfg.Ring.Records(), cfg.Ring.AsNode(), uid)
 		}
 		if err == nil {
 			*seen = events[i].Number
 		}
 	}
 	return err
-}
-
-// recount counts the instances that the completed steps of a study list, and that have not arrived.
-func (a Arrivals) recount(ctx context.Context, uid string) error {
-	cfg := &a.Service.cfg
-	steps, err := performedTable.NamingStudy(ctx, cfg.Ring.Records(), uid)
-	if len(steps) > 0 && err == nil {
-		_, err = cfg.Catalog.Study(ctx, uid)
-	}
-	if err != nil {
-		return unlessNotFound(err) // its first image leads here again
-	}
-	var listed []string
-	for _, row := range steps {
-		messages, err := a.Service.performedMessages(ctx, row.Key)
-		if err != nil {
-			return err
-		} else if len(messages) == 0 {
-			continue
-		}
-		if step, err := foldPerformed(messages); err == nil && step.Status == stepCompleted {
-			for _, list := range []dicom.Tag{dicom.ReferencedImageSequence, dicom.ReferencedNonImageCompositeSOPInstanceSequence} {
-				listed = append(listed, valuesAt(step.Attributes, dicom.PerformedSeriesSequence, list, dicom.ReferencedSOPInstanceUID)...)
-			}
-		}
-	}
-	listed = slices.DeleteFunc(listed, func(uid string) bool { return !dicom.UsableUID(uid) })
-	return missing.Recount(ctx, cfg.Ring.Records(), cfg.Ring.AsNode(), uid, listed)
 }
 
 // ownOrders returns the orders of a study that are for its patient. A study in question has none.

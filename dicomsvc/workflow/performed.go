@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -228,6 +229,11 @@ func (svc *Service) takePerformed(ctx context.Context, p catalog.Principal, c ca
 		return fmt.Errorf("%w: %w", status.ErrLimit, m.Err())
 	case errors.Is(m.Err(), catalog.ErrExpired): // one that has just come: this node's clock is far behind, or ring time ahead
 		return fmt.Errorf("%w: by the ring's time the message is too old: compare the nodes' clocks (osteon doctor)", status.ErrResources)
+	case m.Err() == nil && c.State == catalog.PerformedCompleted && svc.cfg.Catalog.Reached(catalog.EditionArrivals):
+		// A read right after the answer must know what is missing. Arrivals repeats a count that fails.
+		ctx, cancel := context.WithTimeout(ctx, performedDecided)
+		defer cancel()
+		_ = missing.RecountStep(ctx, svc.cfg.Ring.Records(), svc.cfg.Ring.AsNode(), c.SOPInstanceUID)
 	}
 	return nil
 }

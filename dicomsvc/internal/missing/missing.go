@@ -3,10 +3,14 @@
 // A completed performed procedure step, a request for Storage Commitment and a transfer that broke
 // off all announce instances. A study has a record only while one of them has not arrived. An
 // instance that was rejected or deleted has arrived.
+//
+// A curator can accept a study without its missing instances, and can excuse a device that announces
+// instances which it never sends. docs/formats.md describes the three kinds of records.
 package missing
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,8 +26,8 @@ const (
 	keyPrefix   = "missing "
 	// uidsMax bounds the UIDs of a record. It keeps the last ones, which a sender sends last.
 	uidsMax = 4096
-	// Count looks up the UIDs of a record of up to checkedMax, so that it is exact at once.
-	checkedMax = 16
+	// Count always looks up the UIDs of a record of up to checkedMax.
+	checkedMax = 128
 	// orphanKept is how long a record stays without its study.
 	orphanKept = 7 * 24 * time.Hour
 )
@@ -31,16 +35,15 @@ const (
 // A lack is the record of one study. Its index is the count.
 type lack struct {
 	Version int `json:"version"`
-	// OfSteps counts the missing instances that performed steps list. The steps keep their UIDs.
+	// OfSteps counts the missing instances if UIDs does not have all. The performed steps list them.
 	OfSteps int `json:"of_steps,omitempty"`
-	// UIDs are the missing instances that were announced in another way.
+	// UIDs are the missing instances. Release 1.0.0 left out those of performed steps.
 	UIDs []string `json:"uids,omitempty"`
 
 	study  string
 	number uint64
 }
 
-// count is a lower bound, because both kinds of announcements may name the same instances.
 func (l lack) count() int { return max(l.OfSteps, len(l.UIDs)) }
 
 var lacks = record.Register(record.Kind[lack]{
@@ -83,22 +86,36 @@ func unlessNotFound(err error) error {
 	return err
 }
 
-// Count returns how many announced instances a study lacks at least. It checks no permission.
+// Count returns how many announced instances a study lacks. It is 0 as soon as r has the last one.
+// For a study without a record it costs one lookup. It checks no permission.
 func Count(ctx context.Context, r *catalog.Reader, study string) (int, error) {
-	w, err := r.Record(ctx, catalog.WorkArrival, keyPrefix+study)
-	if w.Number == 0 || err != nil {
+	l, err := lacks.Load(ctx, r, keyPrefix+study)
+	if l.count() == 0 || err != nil {
 		return 0, err
 	}
-	l, err := decode(w)
-	if err == nil && len(l.UIDs) <= checkedMax {
-		l.UIDs, err = absent(ctx, r, l.UIDs)
-	} else if err == nil { // the end of a request may have been the next study, whose arrival recounts nothing here
-		var other string
-		if other, _, err = whereIs(ctx, r, l.UIDs[len(l.UIDs)-1]); other != "" && other != study {
-			l.UIDs, err = absent(ctx, r, l.UIDs)
+	if n := len(l.UIDs); n > checkedMax {
+		// Every read of the study comes here. While both ends are absent, the stored count will do.
+		if ends, err := absent(ctx, r, []string{l.UIDs[0], l.UIDs[n-1]}); len(ends) == 2 || err != nil {
+			return l.count(), err
 		}
 	}
+	if l.OfSteps == 0 {
+		l.UIDs, err = absent(ctx, r, l.UIDs)
+	} else {
+		_, err = l.refresh(ctx, r, "")
+	}
 	return l.count(), err
+}
+
+// Studies yields the studies whose UIDs follow after and that may lack instances, in order of UIDs.
+func Studies(ctx context.Context, r *catalog.Reader, after string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for w, err := range r.Records(ctx, catalog.WorkArrival, keyPrefix, keyPrefix+after) {
+			if study := strings.TrimPrefix(w.Key, keyPrefix); (err != nil || study != after) && !yield(study, err) {
+				return
+			}
+		}
+	}
 }
 
 // whereIs returns the study of an instance. That is empty if the instance was deleted.
@@ -129,26 +146,56 @@ func absent(ctx context.Context, r *catalog.Reader, uids []string) (left []strin
 	return left, nil
 }
 
-// Recount brings the record of a study up to date. ofSteps has all instances that its steps list.
-func Recount(ctx context.Context, s *record.Store, by catalog.Principal, study string, ofSteps []string) error {
-	left, err := absent(ctx, s.Reader(), ofSteps)
+// refresh adds the instances that the study's completed steps list, and drops those that have
+// arrived or were accepted. It returns all that are missing, of which l keeps up to uidsMax. The
+// steps of the device counted are added even if it is excused.
+func (l *lack) refresh(ctx context.Context, r *catalog.Reader, counted string) (uids []string, _ error) {
+	steps, err := completedSteps(ctx, r, l.study)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return update(ctx, s, by, study, func(l *lack) { l.OfSteps = len(left) })
+	for _, s := range steps {
+		if excused, err := isExcused(ctx, r, s.device); err != nil {
+			return nil, err
+		} else if !excused || s.device == counted {
+			uids = append(uids, s.listed...)
+		}
+	}
+	if uids, err = absent(ctx, r, append(uids, l.UIDs...)); len(uids) > 0 {
+		var accepted acceptance
+		accepted, err = acceptances.Load(ctx, r, acceptedPrefix+l.study)
+		uids = slices.DeleteFunc(uids, accepted.has)
+	}
+	if len(steps) > 0 { // once the catalog has forgotten the steps, only the count is left
+		l.OfSteps = 0
+	}
+	l.keep(uids)
+	return uids, err
 }
 
-// update edits the record of a study, and drops the UIDs that have arrived.
-func update(ctx context.Context, s *record.Store, by catalog.Principal, study string, edit func(*lack)) error {
-	_, err := lacks.Update(ctx, s, by, keyPrefix+study, func(l *lack) (err error) {
+// keep makes uids the missing instances of l.
+func (l *lack) keep(uids []string) {
+	if l.UIDs = uids[max(0, len(uids)-uidsMax):]; len(uids) > uidsMax {
+		l.OfSteps = len(uids)
+	}
+}
+
+// Recount brings the record of a study up to date, and adds further announced instances. The study
+// need not exist yet, because a scanner may complete its step before it sends.
+func Recount(ctx context.Context, s *record.Store, by catalog.Principal, study string, announced ...string) error {
+	_, err := lacks.Update(ctx, s, by, keyPrefix+study, func(l *lack) error {
 		was := *l
-		edit(l)
-		l.UIDs, err = absent(ctx, s.Reader(), l.UIDs)
-		l.UIDs = l.UIDs[max(0, len(l.UIDs)-uidsMax):]
-		if err == nil && l.OfSteps == was.OfSteps && slices.Equal(l.UIDs, was.UIDs) {
+		l.UIDs = slices.Concat(l.UIDs, announced)
+		if _, err := l.refresh(ctx, s.Reader(), ""); err != nil {
+			return err
+		}
+		if l.OfSteps == was.OfSteps && slices.Equal(l.UIDs, was.UIDs) {
 			return record.ErrUnchanged
 		}
-		return err
+		if isErased, err := s.Reader().Erased(ctx, study); err != nil || !isErased {
+			return err
+		}
+		return record.ErrUnchanged
 	})
 	return err
 }

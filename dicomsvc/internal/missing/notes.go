@@ -29,19 +29,20 @@ type Notes struct {
 
 // A note without a study lists instances of any studies, in the order of their sending.
 type note struct {
-	study string
-	uids  []string
+	study  string
+	uids   []string
+	device string // empty for a transfer that broke off, which no excuse covers
 }
 
 // BrokeOff notes an instance whose transfer broke off.
 func (n *Notes) BrokeOff(study, uid string) {
 	if dicom.UsableUID(study) && dicom.UsableUID(uid) {
-		n.add(note{study, []string{uid}})
+		n.add(note{study: study, uids: []string{uid}})
 	}
 }
 
-// Listed notes instances that a sender says it has sent.
-func (n *Notes) Listed(uids []string) { n.add(note{uids: uids}) }
+// Listed notes instances that a device says it has sent.
+func (n *Notes) Listed(device string, uids []string) { n.add(note{uids: uids, device: device}) }
 
 func (n *Notes) add(one note) {
 	if n == nil || !n.Catalog.Reached(catalog.EditionArrivals) {
@@ -73,19 +74,19 @@ func (n *Notes) Run(ctx context.Context) {
 	}})
 }
 
-func (n *Notes) record(ctx context.Context, one note) (err error) {
+func (n *Notes) record(ctx context.Context, one note) error {
+	excused, err := isExcused(ctx, n.Catalog.Reader, one.device)
+	if excused || err != nil {
+		return err
+	}
 	notes := []note{one}
 	if one.study == "" {
 		notes, err = byStudy(ctx, n.Catalog.Reader, one.uids)
 	}
 	for _, one := range notes {
-		add := func(l *lack) { l.UIDs = slices.Concat(l.UIDs, one.uids) }
 		// The second round drops the instances that arrived during the first.
-		for range 2 {
-			isErased, failed := n.Catalog.Erased(ctx, one.study)
-			if err = cmp.Or(err, failed); !isErased && err == nil {
-				err = update(ctx, n.Ring.Records(), n.Ring.AsNode(), one.study, add)
-			}
+		for i := 0; i < 2 && err == nil; i++ {
+			err = Recount(ctx, n.Ring.Records(), n.Ring.AsNode(), one.study, one.uids...)
 		}
 	}
 	return err

@@ -129,6 +129,31 @@ func unwrappedIn(ctx context.Context, c *catalog.Reader, d *Declared, indexed bo
 	}
 }
 
+// MayNameStudy returns the records of a kind whose envelopes name a study or are not known yet. It
+// serves a package that has only a reader, and cannot import the kind's table.
+func MayNameStudy(ctx context.Context, c *catalog.Reader, kind catalog.WorkKind, uid string) (map[string]catalog.WorkRecord, error) {
+	found := map[string]catalog.WorkRecord{}
+	if kinds, _ := setting.Wrapped.Get(c); !slices.Contains(kinds, byte(kind)) {
+		for w, err := range c.Records(ctx, kind, "", "") {
+			if err != nil {
+				return nil, err
+			}
+			found[w.Key] = w
+		}
+		return found, nil
+	}
+	// A record can gain or lose its envelope between two scans.
+	for _, tag := range []string{catalog.TagUnwrapped, tagOf(tagStudy, uid), catalog.TagUnwrapped} {
+		for w, err := range c.Tagged(ctx, kind, tag, tag) {
+			if err != nil {
+				return nil, err
+			}
+			found[w.Key] = w.WorkRecord
+		}
+	}
+	return found, nil
+}
+
 // find yields the records of a kind that have a tag in one of the spans, which must be sorted and
 // must not overlap. A record can come more than once. Records come in the order of their tags.
 // find goes on after a record that cannot be read.

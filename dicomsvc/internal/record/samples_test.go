@@ -68,6 +68,8 @@ func samplesOf(p person) map[string]record.Row {
 		"uses of shared links":           {"$LINK usage", "usage", `{$V,"opened":1}`},
 		"labels":                         {`$STUDY\1`, "1", `{$V,"study":"$STUDY","name":"$ID"}`},
 		"marks of incomplete studies":    {"missing $STUDY", "1", `{$V,"uids":["$STUDY.404"]}`},
+		"acceptances of studies":         {"accepted $STUDY", "", `{$V,"digests":["0123456789abcdef"]}`},
+		"excused devices":                {"excused CT$N", "", `{$V}`},
 		"marks of orders with images":    {"imaged $PLANNED/1", "", `{$V,"study":"$STUDY","images":1,"until":"20000102"}`},
 		"upload links":                   {"$LINK", "link ", `{$V,"patient":$KEY,"quota":9,"creator":"u$N","creator_kind":4,"created":$TIME,"expires":$TIME}`},
 		"uploads":                        {"upload $LINK", "upload $LINK", `{$V,"name":"$ID.zip","size":9,"patient":$KEY,"begun":$TIME,"arrived":$TIME}`},

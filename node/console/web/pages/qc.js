@@ -1,10 +1,11 @@
-// Quality control: the open questions, and the studies that have rejected images.
+// Quality control: the open questions, and the studies that lack images or have rejected ones.
 
 import { count } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { button, empty, note, pageHeader, table, tabs } from "../lib/ui.js";
 import { questionList } from "./curation/desk.js";
+import { incompleteStudies } from "./curation/incomplete.js";
 import { questionPage } from "./curation/question.js";
 import { groundsOf, restoreStudy } from "./curation/reject.js";
 import { inServerPages, patientCell, studyLink } from "./curation/shared.js";
@@ -17,21 +18,25 @@ export default function render({ query, signal }) {
   const id = query.get("id");
   if (id) return questionPage(id, signal);
   const showsRejected = query.get("show") === "rejected";
+  const showsIncomplete = query.get("show") === "incomplete";
   return [
     pageHeader("Quality control", {
       lead: showsRejected
         ? "Rejected images are hidden, not deleted. You can restore them here."
-        : "Osteon never overwrites an image. When two images conflict, it keeps both and asks you.",
+        : showsIncomplete
+          ? "A device announced images for these studies that have not arrived. Every reader is told so."
+          : "Osteon never overwrites an image. When two images conflict, it keeps both and asks you.",
     }),
     uploadReminder(signal),
     tabs([
-      { label: "Questions", href: href("/qc"), current: !showsRejected },
+      { label: "Questions", href: href("/qc"), current: !showsRejected && !showsIncomplete },
+      { label: "Incomplete studies", href: href("/qc", { show: "incomplete" }), current: showsIncomplete },
       { label: "Rejected images", href: href("/qc", { show: "rejected" }), current: showsRejected },
     ]),
     showsRejected
       ? inServerPages(signal, "/api/v1/rejected", rejectedTable,
         empty("No images are rejected", "To reject images, open their study and choose Reject."))
-      : questionList(signal),
+      : showsIncomplete ? incompleteStudies(signal) : questionList(signal),
   ];
 }
 

@@ -1,0 +1,32 @@
+package missing
+
+import (
+	_ "embed"
+	"fmt"
+	"testing"
+
+	"osteon/raft/catalog"
+)
+
+//go:embed testdata/accepted-1.golden
+var golden string
+
+func TestTheStoredAcceptanceStays(t *testing.T) {
+	a := acceptance{Version: acceptedVersion, key: acceptedPrefix + "2.25.1", Digests: []string{digest("2.25.1.7")}}
+	w := acceptances.Put(a).Record()
+	if got := fmt.Sprintf("%s\n%s\n", w.Key, w.Body); got != golden {
+		t.Errorf("got %s, want %s", got, golden)
+	}
+	if got, err := decodeAcceptance(w); err != nil || !got.has("2.25.1.7") || got.has("2.25.1.8") {
+		t.Errorf("got %+v, error %v", got, err)
+	}
+}
+
+func FuzzDecodeAcceptance(f *testing.F) {
+	f.Add([]byte(`{"version":1,"digests":["0123456789abcdef"]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if a, err := decodeAcceptance(catalog.WorkRecord{Body: body}); err == nil && a.Version != acceptedVersion {
+			t.Errorf("version %d was taken", a.Version)
+		}
+	})
+}
