@@ -49,7 +49,7 @@ type resource struct {
 
 var (
 	paramID      = param{"_id", "token", "The id of the resource"}
-	paramUpdated = param{"_lastUpdated", "date", "When the last instance arrived, or the patient was last corrected or merged"}
+	paramUpdated = param{"_lastUpdated", "date", "The last arrival, correction, move, merge or rejection"}
 	studyParams  = []param{
 		paramID, paramUpdated,
 		{"patient", "reference", "The patient, with merges and links followed; chains to identifier, names, birthdate and gender"},
@@ -64,7 +64,7 @@ var kinds = []*kind{
 		name: "ImagingStudy", action: access.Query, find: (*request).findStudies,
 		params: slices.Concat(studyParams, []param{
 			{"started", "date", "When the study began"},
-			{"status", "token", "Always available"},
+			{"status", "token", "available; a poll by _lastUpdated also has entered-in-error, or unknown after expiry, for a study that shows nothing any more"},
 			{"series", "token", "A Series Instance UID"},
 			{"instance", "token", "A SOP Instance UID"},
 			{"dicom-class", "token", "The SOP Class UID of an instance"},

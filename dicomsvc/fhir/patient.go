@@ -10,7 +10,6 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/query"
-	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -243,7 +242,7 @@ func (q *request) correctedAt(cat *catalog.Reader, key catalog.PatientKey) (at t
 	return at, nil
 }
 
-// patientUpdated returns the later of the last correction and the last arrival of an instance. For
+// patientUpdated returns the later of the last correction and the last change of a study. For
 // a patient without studies, the last ADT message or listing by a migration takes its place.
 func (q *request) patientUpdated(key catalog.PatientKey) (at time.Time, err error) {
 	err = q.withCatalog(func(cat *catalog.Reader) error {
@@ -261,12 +260,11 @@ func (q *request) patientUpdated(key catalog.PatientKey) (at time.Time, err erro
 			return cmp.Or(err, failed)
 		}
 		for _, s := range studies {
-			study, err := cat.Study(q.ctx, s.StudyInstanceUID)
-			if err == nil {
-				at = later(at, study.Last)
-			} else if !status.IsNotFound(err) {
+			updated, err := catalog.UpdatedAt(q.ctx, cat, s.StudyInstanceUID)
+			if err != nil {
 				return err
 			}
+			at = later(at, updated)
 		}
 		return err
 	})

@@ -15,7 +15,6 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/query"
-	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -27,7 +26,7 @@ type imagingStudy struct {
 	Subject           reference    `json:"subject"`
 	Started           string       `json:"started,omitempty"`
 	Referrer          reference    `json:"referrer,omitzero"`
-	Endpoint          []reference  `json:"endpoint"`
+	Endpoint          []reference  `json:"endpoint,omitempty"`
 	NumberOfSeries    int          `json:"numberOfSeries"`
 	NumberOfInstances int          `json:"numberOfInstances"`
 	ProcedureCode     []concept    `json:"procedureCode,omitempty"`
@@ -62,8 +61,7 @@ var lateralities = map[string]coding{
 
 func (q *request) findStudies(c criteria) iter.Seq2[match, error] {
 	return stream(func(visit func(match) bool) error {
-		if !c.admits("status", "http://hl7.org/fhir/imagingstudy-status", "available") ||
-			!c.admits("endpoint", "", endpointID, endpointRef, q.base+"/"+endpointRef) {
+		if !c.admits("endpoint", "", endpointID, endpointRef, q.base+"/"+endpointRef) {
 			return nil
 		}
 		var uids selection[string]
@@ -74,6 +72,9 @@ func (q *request) findStudies(c criteria) iter.Seq2[match, error] {
 			uids.narrowBy(c.tokens["series"], q.studiesWith(catalog.LevelSeries, dicom.SeriesInstanceUID)),
 			uids.narrowBy(c.tokens["instance"], q.studiesWith(catalog.LevelImage, dicom.SOPInstanceUID)),
 		); err != nil {
+			return err
+		}
+		if more, err := q.eachWithdrawn(c, uids, visit); !more || !c.admits("status", systemStudyStatus, "available") {
 			return err
 		}
 		return q.eachStudy(c, uids, func(m *catalog.Match) (bool, error) {
@@ -283,7 +284,7 @@ func (q *request) momentIn(d *dicom.Dataset, date, clock dicom.Tag) moment {
 	return momentOf(d.String(date), d.String(clock), d.String(dicom.TimezoneOffsetFromUTC), q.zone)
 }
 
-// studyUpdated returns the later of the last arrival and the last correction of the patient.
+// studyUpdated returns the time of a study's last change.
 func (q *request) studyUpdated(m *catalog.Match) (time.Time, error) {
 	if m.Provisional { // the catalog has not timed the newest instances yet
 		return q.cfg.Now(), nil
@@ -293,19 +294,16 @@ func (q *request) studyUpdated(m *catalog.Match) (time.Time, error) {
 		return time.Time{}, err
 	}
 	defer done()
+	if at, err := catalog.UpdatedAt(q.ctx, cat, m.StudyInstanceUID); !at.IsZero() || err != nil {
+		return at, err
+	}
+	// The study is not copied yet, or was deleted since the search.
 	corrected, err := q.correctedAt(cat, m.PatientKey)
 	if err != nil {
 		return time.Time{}, err
 	}
-	study, err := cat.Study(q.ctx, m.StudyInstanceUID)
-	if status.IsNotFound(err) { // not copied yet, or deleted since the search
-		listed, err := query.ListedAt(q.ctx, q.cfg.Archive.Queries(), m.StudyInstanceUID)
-		return later(listed, corrected), err
-	}
-	if err != nil {
-		return time.Time{}, err
-	}
-	return later(study.Last, corrected), nil
+	listed, err := query.ListedAt(q.ctx, q.cfg.Archive.Queries(), m.StudyInstanceUID)
+	return later(listed, corrected), err
 }
 
 // studyIdentifiers returns the Study Instance UID and the accession number.

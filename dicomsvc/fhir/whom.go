@@ -43,6 +43,8 @@ func (s *selection[T]) narrowBy(clauses []clause, resolve func(token) ([]T, erro
 	return nil
 }
 
+func (s *selection[T]) has(member T) bool { return !s.narrowed || slices.Contains(s.members, member) }
+
 func (s *selection[T]) empty() bool { return s.narrowed && len(s.members) == 0 }
 
 // queryOf returns a query for exactly some patients, or for all if there are none.

@@ -59,7 +59,7 @@ func (s *state) correct(c Correction) (Result, error) {
 	}
 	target := r.target()
 	if target == nil {
-		return Result{}, nil
+		return Result{}, s.announceDecided(r)
 	}
 	if err := s.list(target, func(ids [][16]byte) [][16]byte { return append(ids, r.ID) }); err != nil {
 		return Result{}, err
@@ -492,7 +492,7 @@ func (s *state) undo(c UndoCorrection) (Result, error) {
 	s.keepCorrection(r)
 	target := r.target()
 	if target == nil {
-		return Result{}, nil
+		return Result{}, s.announceDecided(r)
 	}
 	err = s.list(target, func(ids [][16]byte) [][16]byte {
 		return slices.DeleteFunc(ids, func(id [16]byte) bool { return id == r.ID })

@@ -56,7 +56,9 @@ type Catalog struct {
 
 	scratches atomic.Uint64 // counts scratch databases
 	counting  chan struct{} // holds a token while the counters are updated
-	isDraft   bool          // it is the copy in a Draft
+	// retimeFrom is where countRun.retimeDecided goes on. The holder of counting may use it.
+	retimeFrom []byte
+	isDraft    bool // it is the copy in a Draft
 
 	mu         sync.Mutex
 	db         *database       // nil: closed

@@ -36,7 +36,16 @@ type CountStep struct {
 // CountChanges updates the counters for the studies that have changed, and reports whether more
 // are waiting. Its error is ErrEdition until the ring has reached EditionCounters.
 func (c *Catalog) CountChanges(ctx context.Context, step CountStep) (more bool, err error) {
-	return c.runCount(ctx, step, (*countRun).changes)
+	return c.runCount(ctx, step, func(r *countRun) error {
+		if err := r.changes(); r.more || err != nil {
+			return err
+		}
+		next, err := r.retimeDecided(c.retimeFrom)
+		if err == nil {
+			c.retimeFrom = next
+		}
+		return err
+	})
 }
 
 // CountOldStudies is CountChanges for the packs and studies from before the counters began.

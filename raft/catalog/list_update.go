@@ -15,9 +15,11 @@ import (
 //
 //	f0 20 study             the time of its row in 21
 //	f0 21 time(u64) study
+//	f0 22 time(u64) study   the same, of the studies that show nothing
 const (
 	listUpdate   byte = 0x20
 	listByUpdate byte = 0x21
+	listEmptied  byte = 0x22
 )
 
 // ErrStudiesNotIndexed says that this node has not indexed all studies yet.
@@ -28,7 +30,7 @@ const unindexedMax = 20_000
 
 // A StudyUpdate is the last change of a study.
 type StudyUpdate struct {
-	// At is the later of the last arrival, and the last correction or merge of the patient.
+	// At is the last arrival, correction, rejection or deletion, or the last correction of the patient.
 	At  time.Time
 	UID string
 	// Provisional is set if the reader's pending items change the study. The ring has not timed them.
@@ -88,12 +90,28 @@ func (v *view) eachUpdate(start StudyUpdate, yield func(StudyUpdate) bool) error
 	return err
 }
 
-// updatedAt returns StudyUpdate.At.
-func (v *view) updatedAt(study *studyRow) (time.Time, error) {
-	at := study.last
-	if at.IsZero() { // a correction made the study
-		at = time.Unix(0, 0)
+// indexedAt returns the time under which a study is indexed, or the start of 1970. A time ahead of
+// the ring's came from a wrong clock, and does not count.
+func (v *view) indexedAt(uid string) (time.Time, error) {
+	row, err := v.get(keyCountOf(listUpdate, uid))
+	if len(row) != 8 || err != nil {
+		return time.Unix(0, 0), err
 	}
+	at := time.Unix(0, int64(binary.BigEndian.Uint64(row)))
+	if now, err := readTime(v.shared.snapshot); at.After(now) || err != nil {
+		return time.Unix(0, 0), err
+	}
+	return at, nil
+}
+
+// updatedAt returns StudyUpdate.At. The index remembers a change after the feed has forgotten it.
+func (v *view) updatedAt(study *studyRow) (time.Time, error) {
+	indexed, err1 := v.indexedAt(study.uid)
+	changed, err2 := v.lastInFeed(study.uid, visibleChanges...)
+	if err := firstError(err1, err2); err != nil {
+		return time.Time{}, err
+	}
+	at := slices.MaxFunc([]time.Time{study.last, changed, indexed}, time.Time.Compare)
 	if corrected, err := v.corrected(); !corrected || err != nil || study.patient.ID == "" {
 		return at, err
 	}
@@ -123,11 +141,18 @@ func (r *countRun) retime(uid string, study *studyRow) error {
 		now = StudyUpdate{At: at}.key()[2:]
 	}
 	was, err := r.out.get(keyCountOf(listUpdate, uid))
-	if err != nil || bytes.Equal(was, now) {
+	if err != nil {
 		return err
+	}
+	if study != nil && study.instances == 0 {
+		r.out.mark(slices.Concat(keyCount(listEmptied), now, []byte(uid)))
+	}
+	if bytes.Equal(was, now) {
+		return nil
 	}
 	if r.out.set(keyCountOf(listUpdate, uid), now); was != nil {
 		r.out.delete(slices.Concat(keyCount(listByUpdate), was, []byte(uid)))
+		r.out.delete(slices.Concat(keyCount(listEmptied), was, []byte(uid)))
 	}
 	if now != nil {
 		r.out.mark(slices.Concat(keyCount(listByUpdate), now, []byte(uid)))
