@@ -282,7 +282,7 @@ func (aeOwedCmd) Run(ctx context.Context, g *Globals, client *admin.Client) erro
 // aeMoreFlags are the settings of an AE that few need.
 type aeMoreFlags struct {
 	CommitmentTitle string   `help:"AE title to which the device's Storage Commitment reports are sent. Default: the device's own title." placeholder:"TITLE"`
-	Notify          []string `help:"What to send to the device automatically: ian (notices of new instances), mpps (copies of procedure steps), rejection (rejection notes), studies (each complete study that matches --view), commitment (with studies: request Storage Commitment, and resend until the device confirms)." values:"ian,mpps,rejection,studies,commitment" placeholder:"NOTICE"`
+	Notify          []string `help:"What to send to the device automatically: ian (notices of new instances), mpps (copies of procedure steps), rejection (rejection notes), studies (each complete study that matches --view, with its corrections and rejections), commitment (with studies: request Storage Commitment, and resend until the device confirms)." values:"ian,mpps,rejection,studies,commitment" placeholder:"NOTICE"`
 	Ack             string   `help:"When to acknowledge the device's images: journalled (once they are safely on disk) or catalogued (once they are also in the ring's catalog). Default: the node's ack.policy setting." values:"journalled,catalogued" placeholder:"POLICY"`
 	Degraded        string   `help:"What to do with the device's images while no other site answers: local (store them at this site) or refuse. Default: the node's ack.degraded setting." values:"local,refuse" placeholder:"POLICY"`
 	CharacterSet    string   `help:"Specific Character Set (0008,0005) to assume when the device sends none, such as 'ISO_IR 100'." placeholder:"TERM"`

@@ -31,6 +31,9 @@ func (d Directory) Notified(kind catalog.Notices) (list []catalog.AE) {
 	if d.All == nil {
 		return nil
 	}
+	if kind&catalog.NoticeRejection != 0 { // an AE that gets studies must also learn of their rejection
+		kind |= catalog.NoticeStudies
+	}
 	for _, ae := range d.All() {
 		if ae.Notices&kind != 0 {
 			list = append(list, ae)

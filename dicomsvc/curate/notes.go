@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
@@ -21,18 +22,43 @@ import (
 	"osteon/raft/catalog"
 )
 
-// AEs whose records ask for it (--notify rejection) are sent rejection notes, so that they hide what is hidden here (IHE RAD, Imaging Object Change
+// AEs whose records ask for it (--notify rejection or studies) are sent rejection notes, so that they hide what is hidden here (IHE RAD, Imaging Object Change
 // Management). What a person decides without a note gets one for that; what retention rules hide does not: every archive has its own.
 
 // rejectionLoop sends them to those AEs that this node is to tell.
 func (w *Worker) rejectionLoop(ctx context.Context) {
-	w.cfg.Tasks.Serve(ctx, &notify.Subscription{Kind: queue.Rejection, Events: w.cfg.Tasks.StudyEvents(catalog.ChangeRejected), Send: w.sendNotes, Feed: notify.Feed{
+	w.cfg.Tasks.Serve(ctx, &notify.Subscription{Kind: queue.Rejection, Events: w.cfg.Tasks.StudyEvents(catalog.ChangeRejected), Wanted: w.wantsNotes, Send: w.sendNotes, Feed: notify.Feed{
 		Notices: catalog.NoticeRejection, Task: "rejections",
 		Contexts: []dul.ProposedContext{
 			{ID: 1, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}},
 			{ID: 3, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
 		},
 	}})
+}
+
+// wantsNotes reports whether an AE gets the notes of a study. An AE that has asked only for studies
+// gets none about a study outside its view, because a note names the patient.
+func (w *Worker) wantsNotes(ctx context.Context, title string, e notify.Event) (bool, error) {
+	s := w.cfg.Service
+	if ae, _ := s.cfg.Guard.Directory().Lookup(title); ae.Notices&catalog.NoticeRejection != 0 {
+		return true, nil
+	}
+	notes, err := s.catalog.RejectionNotes(ctx, e.Study)
+	limits, limited := s.cfg.Guard.Limits(catalog.Principal{Kind: catalog.PrincipalAE, Name: title}, access.Retrieve)
+	if len(notes) == 0 || !limited || err != nil {
+		return len(notes) > 0, err
+	}
+	before, err := s.catalog.Restored(e.Study) // the view may have covered only the rejected images
+	if err != nil {
+		return false, err
+	}
+	defer before.Close()
+	for _, l := range limits {
+		if covered, err := before.Covers(ctx, e.Study, l.Keys); covered || err != nil {
+			return covered, err
+		}
+	}
+	return false, nil
 }
 
 // sendNotes sends an AE the notes by which instances of a study are rejected now, but for those that came from it.

@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -144,9 +145,44 @@ func (s *Deliverer) noteDelivered(ctx context.Context, d *Delivery, committed bo
 	})
 }
 
+// forgetOutdated drops the parts that the study no longer has from the note. The AE is about to get
+// their successors, so it must get them again if their correction is undone.
+func (s *Deliverer) forgetOutdated(ctx context.Context, d *Delivery, all []*retrieve.Instance) (isNoted bool, err error) {
+	has, err := s.delivered(d, false)
+	if has.At.IsZero() || err != nil {
+		return false, err
+	}
+	current := map[part]bool{}
+	for _, series := range bySeries(all) {
+		current[partOfSeries(series)] = true
+		for _, in := range series {
+			current[partOf(in)] = true
+		}
+	}
+	keep := func(parts []byte) (kept []byte) {
+		for p := range separated(parts) {
+			if current[p] {
+				kept = append(kept, p[:]...)
+			}
+		}
+		return kept
+	}
+	if len(keep(has.Parts)) == len(has.Parts) {
+		return true, nil
+	}
+	return true, s.updateSetting(ctx, deliveredSetting(d).Name(), func(was []byte) ([]byte, error) {
+		has, err := decodeDelivered(was, false)
+		if len(was) == 0 || err != nil {
+			return nil, cmp.Or(err, catalog.ErrUnchanged)
+		}
+		has.Parts = keep(has.Parts)
+		return json.Marshal(has)
+	})
+}
+
 // noteCommitted notes what an AE says that it took charge of, as far as it was sent that.
 func (s *Deliverer) noteCommitted(ctx context.Context, d *Delivery, said []dimse.Reference) error {
-	list, err := s.deliverable(ctx, d)
+	_, list, err := s.deliverable(ctx, d)
 	if err != nil {
 		return err
 	}

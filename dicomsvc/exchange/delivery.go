@@ -29,7 +29,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-// AEs whose records ask for it (--notify studies) are sent every study once it is stable. What an AE is owed is an entry of the outgoing queue for each study, so another
+// AEs whose records ask for it (--notify studies) are sent every study once it is stable, and again after a correction. What an AE is owed is an entry of the outgoing queue for each study, so another
 // node goes on where one died. An AE that is to take charge of what it gets (--notify commitment) is owed a study until it has said so.
 
 // DelivererConfig is what a Deliverer is made with.
@@ -41,7 +41,7 @@ type DelivererConfig struct {
 	Queries   *query.Service
 	Finder    *query.Finder
 	// Call opens an association to an AE, and Send sends instances to one by C-STORE. An error of
-	// Send means that the AE has not taken all of them. If either is nil, nothing is sent.
+	// Send means that the AE has not taken all of them, or is ErrKept. If either is nil, nothing is sent.
 	Call notify.Dialer
 	Send func(ctx context.Context, ae string, list []dimse.Reference) error
 	Now  func() time.Time
@@ -174,11 +174,18 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 		return s.endDelivery(ctx, d)
 	}
 	committed := ae.Notices&catalog.NoticeCommitment != 0
-	all, err := s.deliverable(ctx, d)
+	shown, all, err := s.deliverable(ctx, d)
 	if err != nil {
 		return queue.Fail(queue.Refused, err) // which says nothing about the AE
 	}
+	o := outcome{shown: shown, all: all}
+	if o.wasNoted, err = s.forgetOutdated(ctx, d, all); err != nil {
+		return queue.Fail(queue.Refused, err)
+	}
 	if len(all) == 0 && d.attempt != nil {
+		if err := s.checkCopy(ctx, d, o); err != nil {
+			return err
+		}
 		if _, err := s.cfg.Catalog.Study(ctx, d.Study); status.IsNotFound(err) {
 			return queue.Fail(queue.Gone, errors.New("the study is gone"))
 		}
@@ -196,16 +203,21 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 		list = append(list, dimse.Reference{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID})
 	}
 	if len(list) == 0 {
-		return s.endDelivery(ctx, d)
+		return cmp.Or(s.checkCopy(ctx, d, o), s.endDelivery(ctx, d))
 	}
 	d.Tries, d.At, d.Why, d.Asked, d.Named, d.Sent = d.Tries+1, s.cfg.Now(), "", nil, nil, joined(studyParts(all))
 	if err := s.saveDelivery(ctx, d); err != nil { // an island would send it again and again
 		return err
 	}
 	for part := range slices.Chunk(list, deliveryPart) {
-		if err = s.cfg.Send(ctx, d.AE, part); err != nil {
+		if err = s.cfg.Send(ctx, d.AE, part); errors.Is(err, ErrKept) {
+			o.isKept, err = true, nil
+		} else if err != nil {
 			break
 		}
+	}
+	if o.hasSent = true; err == nil {
+		err = s.checkCopy(ctx, d, o) // without a note, the next attempt sends the corrected instances again
 	}
 	switch {
 	case err == nil && !committed:
@@ -220,20 +232,22 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 	return errors.Join(err, s.saveDelivery(ctx, d))
 }
 
-// deliverable lists what the AE's view covers of a study, but for what came from the AE itself.
-func (s *Deliverer) deliverable(ctx context.Context, d *Delivery) (list []*retrieve.Instance, err error) {
+// deliverable lists the instances of a study, and those that the AE's view covers. Nothing goes back
+// to the AE that it came from, even after a correction, so two rings cannot loop.
+func (s *Deliverer) deliverable(ctx context.Context, d *Delivery) (shown, list []*retrieve.Instance, err error) {
 	view := s.cfg.Finder.Reach(catalog.Principal{Kind: catalog.PrincipalAE, Name: d.AE}, access.Retrieve)
 	for in, err := range s.cfg.Queries.Instances(access.Undisclosed(ctx), catalog.Principal{Kind: catalog.PrincipalSystem}, query.Selection{StudyInstanceUIDs: []string{d.Study}}) {
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		shown = append(shown, in)
 		if covered, err := view.CoversInstance(ctx, in); err != nil {
-			return nil, err
+			return nil, nil, err
 		} else if covered && in.Located().Instance.CallingAE != d.AE {
 			list = append(list, in)
 		}
 	}
-	return list, nil
+	return shown, list, nil
 }
 
 // askCommitment asks an AE to take charge of what it was sent (PS3.4 §J.3.2). What is asked is written down first: the report may come to any node, and before the

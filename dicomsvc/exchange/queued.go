@@ -17,15 +17,25 @@ import (
 
 // This file connects deliveries to the outgoing queue.
 
-// collect queues the stable studies that an AE's view covers.
+// collect queues the studies that have become stable or were corrected.
 func (s *Deliverer) collect(ctx context.Context) {
 	s.cfg.Tasks.Collect(ctx, &notify.Subscription{
 		Feed: notify.Feed{Notices: catalog.NoticeStudies, Task: "studies"},
-		Kind: queue.Forward, Events: s.cfg.Tasks.StudyEvents(catalog.ChangeStable), Send: s.owe,
-		Wanted: func(ctx context.Context, ae string, e notify.Event) (bool, error) {
-			return s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, e.Study)
-		},
+		Kind: queue.Forward, Events: s.cfg.Tasks.StudyEvents(catalog.ChangeStable, catalog.ChangeCorrected), Send: s.owe, Wanted: s.wants,
 	})
+}
+
+// wants reports whether an AE's view covers a study, or whether the AE is known to have a copy.
+func (s *Deliverer) wants(ctx context.Context, ae string, e notify.Event) (bool, error) {
+	if e.Kind == catalog.ChangeCorrected {
+		if arriving, err := catalog.IsRestless(ctx, s.cfg.Catalog.Reader, e.Study); arriving || err != nil {
+			return false, err // it is queued when it is stable
+		}
+	}
+	if has, err := s.delivered(&Delivery{AE: ae, Study: e.Study}, false); !has.At.IsZero() && err == nil {
+		return true, nil // forward reports a damaged note
+	}
+	return s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, e.Study)
 }
 
 // request is the Data of an entry. Its fields are those of Delivery.

@@ -21,6 +21,8 @@ type Event struct {
 	Number uint64    `json:"-"`
 	At     time.Time `json:"-"`
 	Study  string    `json:"-"`
+	// Kind is set for an entry of the change feed, until it is queued.
+	Kind catalog.ChangeKind `json:"-"`
 	// Step and Message name a message of a performed procedure step.
 	Step    string `json:"step,omitempty"`
 	Message []byte `json:"message,omitempty"`
@@ -46,8 +48,8 @@ type Subscription struct {
 	Send func(ctx context.Context, client *dimse.Client, ae string, e Event) error
 }
 
-// StudyEvents returns the changes of one kind.
-func (r *Runner) StudyEvents(kind catalog.ChangeKind) Events {
+// StudyEvents returns the changes of some kinds.
+func (r *Runner) StudyEvents(kinds ...catalog.ChangeKind) Events {
 	return func(ctx context.Context, since uint64) (events []Event, upTo, last uint64, err error) {
 		if last, err = r.cfg.Catalog.LastChange(ctx); err != nil || since >= last {
 			return nil, since, last, err
@@ -60,8 +62,8 @@ func (r *Runner) StudyEvents(kind catalog.ChangeKind) Events {
 			},
 			Page: func(changes []catalog.ChangeEntry) error {
 				for _, c := range changes {
-					if c.Kind == kind {
-						events = append(events, Event{Number: c.Number, At: c.At, Study: c.StudyInstanceUID})
+					if slices.Contains(kinds, c.Kind) {
+						events = append(events, Event{Number: c.Number, At: c.At, Study: c.StudyInstanceUID, Kind: c.Kind})
 					}
 				}
 				return nil

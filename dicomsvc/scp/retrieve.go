@@ -102,6 +102,7 @@ type transfer struct {
 	isForRing bool             // another ring copies the instances
 	isPush    bool             // the ring sends of its own accord
 	stop      func()           // ends the pending responses on a timer, and records what was not sent
+	isKept    atomic.Bool      // the receiver answered 0111 or B000
 	recorded  atomic.Bool      // the audit log has counted the request
 
 	mu sync.Mutex
@@ -183,6 +184,9 @@ func notBegun(err error) dimse.Result {
 
 // done counts one sub-operation by its status.
 func (t *transfer) done(instance string, status uint16, err error) {
+	if err == nil && (status == dimse.StatusDuplicateInstance || status == dimse.StatusCoerced) {
+		t.isKept.Store(true)
+	}
 	if t.isPush && err == nil && status == dimse.StatusDuplicateInstance { // the receiver has it already
 		status = dimse.StatusSuccess
 		if t.shipment != nil && t.shipment.Duplicate != nil {

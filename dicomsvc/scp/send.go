@@ -20,6 +20,7 @@ import (
 
 // Send sends instances to a registered AE, as to a C-MOVE destination but of our own accord: each in a syntax that it takes, on as few associations as the
 // presentation contexts allow. ErrNotTaken: it has not taken all of them, or lets nobody in who has nothing else; those that are gone since they were listed do not count.
+// ErrKept: it has answered all, but may have kept an earlier copy.
 func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference) error {
 	addresses, err := s.addressesOf(title)
 	if err != nil {
@@ -40,6 +41,9 @@ func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference)
 	}
 	if n := t.count(); n.Failed > 0 {
 		return fmt.Errorf("%w: %d of %d instances", exchange.ErrNotTaken, n.Failed, n.Failed+n.Completed+n.Warning)
+	}
+	if t.isKept.Load() {
+		return exchange.ErrKept
 	}
 	return nil
 }

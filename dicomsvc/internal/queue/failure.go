@@ -30,6 +30,8 @@ type Failure struct {
 	// destination's own text, which may.
 	Err    error
 	Reason string
+	// After is the least pause before a refused entry is tried again.
+	After time.Duration
 }
 
 func (f *Failure) Error() string { return f.Err.Error() }
@@ -71,8 +73,9 @@ func (e *Entry) settle(failure error, now time.Time) {
 	if e.Error, e.Reason, e.Denied = "", "", ""; failure != nil {
 		e.Error, e.Awaits = job.Cause(failure), nil
 	}
+	var after time.Duration
 	if f, ok := errors.AsType[*Failure](failure); ok {
-		e.Reason = f.Reason
+		e.Reason, after = f.Reason, f.After
 	}
 	p, waited := policyOf(e.Kind), now.Sub(e.Queued)
 	switch verdict := VerdictOf(failure); {
@@ -102,7 +105,7 @@ func (e *Entry) settle(failure error, now time.Time) {
 		if (p.ordered || e.Refusals >= refusalsMin) && max(now.Sub(e.Refused), 0) >= p.refusedFor && p.refusedFor != forever {
 			e.end(Failed, now)
 		} else {
-			e.State, e.Due = Waiting, now.Add(job.Backoff(e.ID, e.Refusals, pauseFirst, p.refusedPause))
+			e.State, e.Due = Waiting, now.Add(max(after, job.Backoff(e.ID, e.Refusals, pauseFirst, p.refusedPause)))
 		}
 	case e.Tries >= unreachableTries && waited >= p.unreachableFor && p.unreachableFor != forever:
 		e.end(Failed, now)
