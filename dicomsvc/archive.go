@@ -82,12 +82,9 @@ type Config struct {
 	// ends. nil: there are no others.
 	// A hurried caller only reads: it may do without a node that has fallen silent. It reports whether all nodes were heard.
 	Gather func(ctx context.Context, study string, hurried bool) (all bool)
-	// GatherHeld is for when not all were: it returns once the catalog here has applied what the nodes that answer hold of a study, for whomever, or when
-	// that cannot be hoped for soon. It may be nil.
-	GatherHeld func(ctx context.Context, study string)
-	// StaysBehind reports whether this node still lacks instances of a study that other nodes know,
-	// after a short wait. isLate says that Gather has run out of time. It may be nil.
-	StaysBehind func(ctx context.Context, study string, isLate bool) bool
+	// Hear and Lag are as in cluster.Config. They may be nil.
+	Hear func(ctx context.Context, study string, isRecent bool) cluster.Hearing
+	Lag  func() time.Duration
 	// OthersMayKnow reports whether another live node may know one of the SOP Instance UIDs. It may be nil.
 	OthersMayKnow func(ctx context.Context, uids []string) bool
 	// Policy decides who may do what. The zero value allows everything to everybody.
@@ -206,7 +203,7 @@ func Open(cfg Config) (*Archive, error) {
 	})
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,
-		Barrier: cfg.CatchUp, Gather: cfg.Gather, GatherHeld: cfg.GatherHeld, StaysBehind: cfg.StaysBehind,
+		Barrier: cfg.CatchUp, Gather: cfg.Gather, Hear: cfg.Hear, Lag: cfg.Lag,
 		Tenure: cfg.Tenure, Following: cfg.Following,
 		Survive: cfg.Survive, SurviveRules: cfg.SurviveRules, RingTime: cfg.RingTime, Now: cfg.Now, Jobs: cfg.Jobs, Issuer: cfg.Issuer,
 	})
@@ -355,16 +352,4 @@ func (a *Archive) Store() *erasure.Store { return a.store }
 func (a *Archive) badShard(pack place.PackID, index int, err error) {
 	a.meter.Stats().BadShards.Add(1)
 	a.cfg.Log.Error("shard unreadable; reading from the other shards", "pack", pack, "shard", index, "err", err)
-}
-
-// StaleSeconds is for how long a node has not heard of the rest of the ring when its answers should say so (design P7), at most a day; 0 when they
-// need not. behind may be nil: it is never behind.
-func StaleSeconds(behind func() time.Duration) int {
-	if behind == nil {
-		return 0
-	}
-	if long := behind(); long >= StaleAfter {
-		return int(min(long, 24*time.Hour).Seconds())
-	}
-	return 0
 }

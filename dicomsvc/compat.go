@@ -398,11 +398,6 @@ func (a *Archive) Applied(ctx context.Context, study string) uint64 {
 	return a.backlog.Applied(ctx, study)
 }
 
-// HeldApplied is Backlog().HeldApplied.
-func (a *Archive) HeldApplied(ctx context.Context, study string, asker place.NodeID) uint64 {
-	return a.backlog.HeldApplied(ctx, study, asker)
-}
-
 // RenewJournal is Backlog().RenewJournal.
 func (a *Archive) RenewJournal(ctx context.Context, before uint32) (left int, err error) {
 	return a.backlog.RenewJournal(ctx, before)

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
@@ -44,8 +45,8 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 		Store: func(cb dicomsvc.Callbacks) (*erasure.Store, error) { return n.openStore(cb, destroyed) },
 
 		Topology: m.Topology().Places, Settled: m.CaughtUp, Leads: m.Ring().IsLeader, RingTime: m.Clocks().Median,
-		CatchUp: m.CatchUpIfLed, Gather: m.Gatherer().Gather, GatherHeld: m.Gatherer().GatherHeld,
-		StaysBehind: n.staysBehind, OthersMayKnow: m.Gatherer().MayKnow, Tenure: m.Tenure(), Following: m.Following,
+		CatchUp: m.CatchUpIfLed, Gather: m.Gatherer().Gather, Hear: n.hear, Lag: m.Lag,
+		OthersMayKnow: m.Gatherer().MayKnow, Tenure: m.Tenure(), Following: m.Following,
 
 		Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention,
 		CommitFloor: func() place.Survive {
@@ -167,16 +168,10 @@ func (n *Node) siteTimezone(site place.SiteID) string {
 	return value
 }
 
-// staysBehind implements dicomsvc.Config.StaysBehind. If neither of two nodes has a leader, they
-// are on an island, which serves what it has.
-func (n *Node) staysBehind(ctx context.Context, study string, isLate bool) bool {
-	return n.member.Gatherer().StaysBehind(ctx, study, isLate, func(answer []byte) bool {
-		var other backlog.Sight
-		_, led := n.member.Ring().Leader()
-		return json.Unmarshal(answer, &other) == nil && (led || other.Led) && n.archive.Backlog().Lacks(ctx, study, other)
-	}, func(slow []place.NodeID) bool {
-		_, led := n.member.Ring().Leader()
-		return led && n.archive.Backlog().MayArriveAt(ctx, study, slow)
+// hear implements dicomsvc.Config.Hear.
+func (n *Node) hear(ctx context.Context, study string, isRecent bool) cluster.Hearing {
+	return n.member.Gatherer().Hear(ctx, study, isRecent, func(other backlog.Sight) bool {
+		return n.archive.Backlog().Lacks(ctx, study, other)
 	})
 }
 
@@ -185,11 +180,8 @@ func answerFromArchive(m *member.Member, a *dicomsvc.Archive) {
 	m.Handle(member.CallApplied, func(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
 		return json.Marshal(a.Backlog().Applied(ctx, *req.Applied))
 	})
-	m.Handle(member.CallHeld, func(ctx context.Context, from place.NodeID, req member.Request) ([]byte, error) {
-		return json.Marshal(a.Backlog().HeldApplied(ctx, req.Held, from))
-	})
 	m.Handle(member.CallSight, func(ctx context.Context, from place.NodeID, req member.Request) ([]byte, error) {
-		sight, err := a.Backlog().Sight(ctx, req.Sight, from)
+		sight, err := a.Backlog().Sight(ctx, req.Sight, from, req.SightAfter)
 		if err != nil {
 			return nil, err
 		}

@@ -57,7 +57,7 @@ func (n *Node) openServers() (err error) {
 		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
 		Archive: n.archive, Registry: n.registry, Users: n.users, People: n.people, Dialer: n.dialer, Certificate: n.dimseCert,
 		Issued: n.issued, Hosts: hosts, Advertise: cfg.Link.Advertise, Languages: n.languages,
-		Behind: n.member.Lag, Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
+		Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
 		FHIR: fhir.New(fhirConfig(n)), Share: cfg.Share, Links: n.transfer.Links, Uploads: n.transfer.Uploads, Env: n.env,
 		LinkAddress: func() string { address, _ := setting.LinkAddress.Get(n.member.Catalog()); return address },
 		IsNodeHost: func(host string) bool {

@@ -13,7 +13,6 @@ import (
 	"osteon/cmd/osteon/save"
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/rescue"
 	"osteon/node/admin"
@@ -42,8 +41,6 @@ type exportCmd struct {
 }
 
 func (c exportCmd) Run(ctx context.Context, g *Globals) error {
-	ctx = cluster.WatchUnheard(ctx)
-	defer warnUnheard(ctx, g, "export again into a new directory")
 	if c.Disc {
 		return c.exportDisc(ctx, g)
 	} else if c.Patient != "" || len(c.More) > 0 || c.Language != "" {
@@ -113,13 +110,6 @@ func (c exportCmd) exportOne(ctx context.Context, g *Globals, client *admin.Clie
 		}
 		warnUnchecked(w, done.Unchecked)
 	}), heldBack(len(done.HeldBack)))
-}
-
-// warnUnheard tells the admin if a node has answered a request of ctx without hearing all others.
-func warnUnheard(ctx context.Context, g *Globals, again string) {
-	if cluster.WasUnheard(ctx) {
-		fmt.Fprintf(g.stderr, "osteon: warning: %s When osteon status shows all nodes up, %s.\n", cluster.UnheardWarning, again)
-	}
 }
 
 func warnUnchecked(w io.Writer, images int) {

@@ -26,6 +26,7 @@ import (
 	"osteon/cmd/osteon/credential"
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/admin"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -130,7 +131,8 @@ type Globals struct {
 	stdout io.Writer
 	stderr io.Writer
 
-	installed string // the package's configuration file: without --dir and --config, commands go to its node
+	clients   []*admin.Client // all that admin has returned
+	installed string          // the package's configuration file: without --dir and --config, commands go to its node
 }
 
 func main() {
@@ -186,7 +188,7 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 	defer stop()
 	command.BindTo(ctx, (*context.Context)(nil))
 	if err = c.chooseNode(command); err == nil {
-		err = command.Run(&c.Globals)
+		err = c.judge(command.Run(&c.Globals))
 	}
 	if errors.Is(err, admin.ErrNotSignedIn) && selected(command).Name != "login" {
 		err = fmt.Errorf("%w\nTo sign in, run: osteon login --url %s", err, cmp.Or(c.URL, "URL"))
@@ -195,6 +197,25 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 		return report(&c.Globals, withHelpHint(err, selected(command)))
 	}
 	return exitOK
+}
+
+// judge prints what the node's answers to a command have lacked, and lets a command that got a part
+// end as one. A command that has failed, or has ended as a part by itself, has said why.
+func (g *Globals) judge(err error) error {
+	if err != nil {
+		return err
+	}
+	var v verdict.Verdict
+	for _, client := range g.clients {
+		v.Add(client.Verdict())
+	}
+	if v.IsPart() {
+		return fmt.Errorf("%w: %s", term.ErrPartly, v.Error())
+	}
+	for _, reason := range v.Reasons() {
+		fmt.Fprintln(g.stderr, "osteon: warning:", reason.Text)
+	}
+	return nil
 }
 
 // statusOfExit gives an error of the command itself the cause that the API would give it.
@@ -245,7 +266,12 @@ func (g *Globals) print(value any, text func(w io.Writer)) error {
 }
 
 // admin returns a client of the node that the flags name, else of the one that is installed here.
-func (g *Globals) admin() (*admin.Client, error) {
+func (g *Globals) admin() (client *admin.Client, err error) {
+	defer func() {
+		if err == nil {
+			g.clients = append(g.clients, client)
+		}
+	}()
 	if g.URL != "" {
 		return credential.Dial(g.URL, os.Getenv("OSTEON_TOKEN"))
 	}

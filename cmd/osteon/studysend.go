@@ -7,7 +7,6 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dispatch"
 	"osteon/node/admin"
 )
@@ -29,8 +28,6 @@ func (c studySendCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 	if err != nil {
 		return err
 	}
-	ctx = cluster.WatchUnheard(ctx)
-	defer warnUnheard(ctx, g, "send again")
 	entries, err := client.Send(ctx, admin.SendRequest{Studies: c.UID, To: c.To, Profile: profile, Content: c.Content})
 	if err != nil {
 		return err

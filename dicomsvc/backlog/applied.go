@@ -3,8 +3,6 @@ package backlog
 import (
 	"context"
 
-	"osteon/dicomsvc/load"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -20,23 +18,6 @@ func (q *Queue) Applied(ctx context.Context, study string) uint64 {
 			case <-last:
 			case <-ctx.Done():
 				return q.catalog.Applied()
-			}
-		}
-	}
-	return q.catalog.Applied()
-}
-
-// HeldApplied is Applied for all instances of a study that this node holds and asker does not,
-// second copies included. It does not wait for postponed instances.
-func (q *Queue) HeldApplied(ctx context.Context, study string, asker place.NodeID) uint64 {
-	var held []catalog.VersionID
-	for _, source := range q.sourcesOf(ctx, study) {
-		held = append(held, q.pending.beyond(source, asker)...)
-	}
-	for _, v := range held {
-		for q.pending.isAboutToGo(v) { // a second copy waits on for a while after the receiver's offer was applied
-			if has, _, err := q.catalog.Has(ctx, v); has || err != nil || load.Pause(ctx, OfferEvery) != nil {
-				break
 			}
 		}
 	}

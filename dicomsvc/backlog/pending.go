@@ -376,14 +376,6 @@ func (s *pendingSet) postpone(v catalog.VersionID, due time.Time) {
 	}
 }
 
-// isAboutToGo reports whether a version waits and was never put off.
-func (s *pendingSet) isAboutToGo(v catalog.VersionID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	entry := s.entries[v]
-	return entry != nil && !entry.putOff
-}
-
 // awaitsSite reports whether an entry was put off because no other site has taken a copy yet.
 func (e *pendingItem) awaitsSite() bool { return e.putOff && e.item != nil && e.item.Spooled }
 
@@ -398,19 +390,6 @@ func (s *pendingSet) ofStudyLocked(uid string) *arrivals {
 // isAt reports whether a node is known to have an item.
 func isAt(node place.NodeID, item *catalog.AddItem) bool {
 	return item.Instance.ReceivedBy == node || slices.Contains(item.Holders, node)
-}
-
-// beyond returns the versions of a study that wait here, but for those that another node is known
-// to have. It returns none of an island's backlog, which takes minutes to be applied.
-func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.VersionID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for entry := range s.ofStudyLocked(study).all {
-		if s.overflow.queue == nil && entry.item != nil && !isAt(node, entry.item) {
-			out = append(out, entry.version)
-		}
-	}
-	return out
 }
 
 // ofStudy yields the channels that are closed when what waits of a study now is applied. The caller

@@ -228,10 +228,10 @@ func TestStudyIsAwaitedThroughTheOverflow(t *testing.T) {
 // Searches at other nodes wait for what is about to be applied, not for an island's backlog.
 func TestNobodyWaitsForABacklog(t *testing.T) {
 	s := overflowingSet(t, 2)
-	for i, awaited := range []int{1, 2, 0} {
+	for i, isAwaited := range []bool{true, true, false} {
 		s.add(numberedItem(1+3*i), time.Time{})
-		if beyond, last := s.beyond("1", place.NodeID{2}), s.lastOffered(time.Now(), "", s.now()); len(beyond) != awaited || (last != nil) != (awaited > 0) {
-			t.Errorf("of %d versions %d are awaited, the last one: %v", i+1, len(beyond), last != nil)
+		if last := s.lastOffered(time.Now(), "", s.now()); (last != nil) != isAwaited {
+			t.Errorf("the last of %d versions is awaited: %v", i+1, last != nil)
 		}
 	}
 }

@@ -25,8 +25,9 @@ type Sight struct {
 	Led bool `json:"led"`
 }
 
-// Sight returns at once what this node knows of a study and asker may not.
-func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID) (sight Sight, _ error) {
+// Sight returns at once what this node knows of a study and asker may not. The asker has
+// applied the log up to after, so the Sight has no Marks unless this node is further.
+func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID, after uint64) (sight Sight, _ error) {
 	sources, err := catalog.SourcesOf(ctx, q.catalog.Reader, study)
 	if err != nil {
 		return sight, err
@@ -41,6 +42,11 @@ func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID) (si
 		if err != nil {
 			return sight, err
 		}
+	}
+	if sight.Applied = q.catalog.Applied(); sight.Applied <= after {
+		return sight, nil
+	}
+	for _, source := range sources {
 		for l, err := range q.catalog.Versions(ctx, source, "") {
 			if err != nil {
 				return sight, err
@@ -96,16 +102,6 @@ func (q *Queue) Lacks(ctx context.Context, study string, other Sight) bool {
 	}
 	err := q.eachListed(ctx, study, func(l catalog.Located) { delete(lacking, string(l.Instance.Version[:markBytes])) })
 	return err != nil || len(lacking) > 0
-}
-
-// MayArriveAt reports whether one of some nodes has received a part of a study. Of a study that
-// this node cannot list, any node may have.
-func (q *Queue) MayArriveAt(ctx context.Context, study string, nodes []place.NodeID) bool {
-	isListed, hasReceived := false, false
-	err := q.eachListed(ctx, study, func(l catalog.Located) {
-		isListed, hasReceived = true, hasReceived || slices.Contains(nodes, l.Instance.ReceivedBy)
-	})
-	return err != nil || !isListed || hasReceived
 }
 
 // eachListed calls f with the catalogued and the waiting versions of a study, and of the studies

@@ -20,7 +20,7 @@ func TestANodeLacksAStudyUntilItHasEachWaitingInstance(t *testing.T) {
 		items = append(items, item)
 	}
 	study := items[0].StudyInstanceUID
-	sight, err := holder.Sight(t.Context(), study, place.NodeID{9})
+	sight, err := holder.Sight(t.Context(), study, place.NodeID{9}, 0)
 	holder.check(err)
 	for _, i := range []int{2, 0, 1} {
 		if !asker.Lacks(t.Context(), study, sight) {
@@ -40,7 +40,7 @@ func TestANodeLacksTheWaitingInstancesOfAMovedSeries(t *testing.T) {
 		q.apply(catalog.Add{Items: []catalog.AddItem{numberedItem(0)}}, catalog.Correct{Correction: move})
 	}
 	holder.pending.add(numberedItem(6), time.Time{})
-	sight, err := holder.Sight(t.Context(), "7", place.NodeID{9})
+	sight, err := holder.Sight(t.Context(), "7", place.NodeID{9}, 0)
 	holder.check(err)
 	if !asker.Lacks(t.Context(), "7", sight) {
 		t.Error("the study passes for whole without the waiting instance")
@@ -58,7 +58,7 @@ func TestALaggingNodeLacksTheCataloguedInstancesOfAMovedSeries(t *testing.T) {
 	}
 	late := catalog.Add{Items: []catalog.AddItem{numberedItem(6)}}
 	holder.apply(late)
-	sight, err := holder.Sight(t.Context(), "7", place.NodeID{9})
+	sight, err := holder.Sight(t.Context(), "7", place.NodeID{9}, 0)
 	holder.check(err)
 	if !asker.Lacks(t.Context(), "7", sight) {
 		t.Error("the study passes for whole without the late instance")
@@ -88,7 +88,7 @@ func TestABacklogOnDiskHidesNoInstanceOfAStudy(t *testing.T) {
 				t.Errorf("study %q with %d waiting instances: Applied waits: %v", study, count, waits)
 			}
 			for asker, want := range map[place.NodeID]int{{9}: count, {1}: 0} { // node 1 has the second copies
-				sight, err := holder.Sight(t.Context(), study, asker)
+				sight, err := holder.Sight(t.Context(), study, asker, 0)
 				if holder.check(err); len(sight.Waiting) != want*markBytes {
 					t.Errorf("study %q: node %d hears of %d instances, want %d", study, asker[0], len(sight.Waiting)/markBytes, want)
 				}
@@ -119,16 +119,4 @@ func TestAppliedWaitsForAnInstanceThatTheNewestOvertook(t *testing.T) {
 			t.Error("Applied waited for an instance that came after the question")
 		}
 	})
-}
-
-func TestAStudyMayArriveWhereItsMovedSeriesWasReceived(t *testing.T) {
-	q, item := newReadQueue(t, "7", 10), numberedItem(0)
-	item.ReceivedBy = place.NodeID{1}
-	move := catalog.Correction{ID: [16]byte{1}, Kind: catalog.MoveSeries, Study: "0", ToUID: "7", To: catalog.PatientKey{ID: "C"}, Why: "test"}
-	q.apply(catalog.Add{Items: []catalog.AddItem{item}}, catalog.Correct{Correction: move})
-	for node, want := range map[place.NodeID]bool{{1}: true, {2}: false} {
-		if got := q.MayArriveAt(t.Context(), "7", []place.NodeID{node}); got != want {
-			t.Errorf("at node %d: got %v, want %v", node[0], got, want)
-		}
-	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
@@ -168,15 +167,10 @@ func TestAnotherNodeWaitsForTheInstancesOfAMovedSeries(t *testing.T) {
 	move := catalog.Correction{ID: [16]byte{1}, Kind: catalog.MoveSeries, Study: "0", ToUID: "7", To: catalog.PatientKey{ID: "C"}, Why: "test"}
 	q.apply(catalog.Add{Items: []catalog.AddItem{numberedItem(0)}}, catalog.Correct{Correction: move})
 	q.pending.add(numberedItem(6), time.Time{})
-	for name, wait := range map[string]func(context.Context){
-		"Applied":     func(ctx context.Context) { q.Applied(ctx, "7") },
-		"HeldApplied": func(ctx context.Context) { q.HeldApplied(ctx, "7", place.NodeID{2}) },
-	} {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-		if wait(ctx); ctx.Err() == nil {
-			t.Errorf("%s did not wait", name)
-		}
-		cancel()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	if q.Applied(ctx, "7"); ctx.Err() == nil {
+		t.Error("Applied did not wait")
 	}
 }
 

@@ -11,6 +11,7 @@ const (
 	DecideTimeout = 15 * time.Second
 	// gatherMax is how long a read waits to hear what other nodes have acknowledged a moment ago.
 	gatherMax = time.Second
-	// gatheredAtOnce is how many studies of one retrieval the other nodes are asked about at a time.
-	gatheredAtOnce = 16
+	// StaleAfter is how far a node is behind the ring when its answers say so. An election takes a
+	// tenth of that time. They name at most behindMax.
+	StaleAfter, behindMax = 10 * time.Second, 24 * time.Hour
 )

@@ -31,11 +31,10 @@ type Config struct {
 	// acknowledged; an empty study means all studies. A hurried caller does not wait for silent
 	// nodes. Gather reports whether all nodes answered. nil: there are no other nodes.
 	Gather func(ctx context.Context, study string, hurried bool) (all bool)
-	// GatherHeld also waits for the second copies that the nodes hold of a study. It may be nil.
-	GatherHeld func(ctx context.Context, study string)
-	// StaysBehind reports whether this node still lacks instances of a study that other nodes know,
-	// after a short wait. isLate says that Gather has run out of time. It may be nil.
-	StaysBehind func(ctx context.Context, study string, isLate bool) bool
+	// Hear implements View.Hear. nil: there are no other nodes.
+	Hear func(ctx context.Context, study string, isRecent bool) Hearing
+	// Lag returns for how long this node may have missed the ring's decisions. nil: it misses none.
+	Lag func() time.Duration
 	// Survive returns the failure that new packs must survive. SurviveRules returns the exceptions
 	// for classes of studies, and may be nil.
 	Survive      func() place.Survive

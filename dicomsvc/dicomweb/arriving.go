@@ -13,10 +13,8 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
-
-// incompleteWarning goes with an answer that lacks instances of a study under migration.
-const incompleteWarning = "The study is incomplete: the old archive did not send all of its instances."
 
 func (o opened) Awaits(ctx context.Context, p dicomsvc.Principal, sel query.Selection) bool {
 	return o.Queries().Awaits(ctx, p, sel)
@@ -24,13 +22,6 @@ func (o opened) Awaits(ctx context.Context, p dicomsvc.Principal, sel query.Sele
 
 func (o opened) Arrivals(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[query.Arrival, error] {
 	return o.Queries().Arrivals(ctx, p, sel)
-}
-
-// allowShortfall lets r be answered from a part of a study. The answer must then say so.
-func (r *request) allowShortfall() *query.Shortfall {
-	ctx, shortfall := query.AllowShortfall(r.Context())
-	r.Request = r.WithContext(ctx)
-	return shortfall
 }
 
 // An arrivalSender answers WADO-RS for a study or a series that a migration is fetching. It sends
@@ -74,7 +65,7 @@ func sendArriving(s *Server, w http.ResponseWriter, r *request) *problem {
 // sendAll returns a problem beside the error if the error alone would give the wrong answer.
 func (a arrivalSender) sendAll() (*problem, error) {
 	ctx := a.r.Context()
-	for arrival, err := range a.server.archive.Arrivals(ctx, a.r.who, a.r.selection()) {
+	for arrival, err := range verdict.Into(&a.r.verdict, a.server.archive.Arrivals(ctx, a.r.who, a.r.selection())) {
 		if err != nil {
 			return nil, err
 		}
@@ -99,6 +90,9 @@ func (a arrivalSender) sendAll() (*problem, error) {
 	}
 	if a.parts.n == 0 {
 		return notFound(), status.ErrNotFound
+	}
+	if a.r.verdict.IsPart() { // the header has left with 200
+		return nil, a.r.verdict
 	}
 	return nil, a.parts.end(toClient{a.late})
 }

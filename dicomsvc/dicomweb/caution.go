@@ -3,16 +3,13 @@ package dicomweb
 import (
 	"context"
 	"net/http"
-	"strconv"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 )
-
-// missingField counts the announced images that a study lacks.
-const missingField = "Osteon-Missing"
 
 const uncheckedWarning = "The archive could not check whose study this is. Try again, or ask another node."
 
@@ -32,18 +29,13 @@ func warnOfPatient(s *Server, h http.Header, r *request, study string) {
 		r.warnAs(h, codeUnchecked, uncheckedWarning)
 	}
 	if caution.Doubted {
-		h.Add(warningCodeField, codeDoubted)
+		h.Add(verdict.CodeField, codeDoubted)
 	}
 	if caution.Mixed {
-		h.Add(warningCodeField, codeMixed)
+		h.Add(verdict.CodeField, codeMixed)
 	}
-	if caution.Resent {
-		h.Add(warningCodeField, codeResent)
-	}
-	if caution.Missing > 0 {
-		h.Add(warningCodeField, codeMissing)
-		h.Set(missingField, strconv.Itoa(caution.Missing))
-	}
+	r.mark(h, verdict.Verdict{Missing: caution.Missing, Resent: caution.Resent})
+	caution.Missing, caution.Resent = 0, false
 	for _, text := range caution.Texts() {
 		r.warn(h, text)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"osteon/dicomsvc/verdict"
 )
 
 // cors adds the fields of the Fetch standard that let a page from an allowed origin read the answer.
@@ -19,7 +21,7 @@ func (s *Server) cors(h http.Header, r *http.Request) {
 		return
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
-	h.Set("Access-Control-Expose-Headers", "Accept-Ranges, Content-Encoding, Content-Length, Content-Location, Content-Range, ETag, Retry-After, Warning, "+warningCodeField+", "+missingField+", "+captionField)
+	h.Set("Access-Control-Expose-Headers", "Accept-Ranges, Content-Encoding, Content-Length, Content-Location, Content-Range, ETag, Retry-After, Warning, "+verdict.CodeField+", "+verdict.MissingField+", "+captionField)
 }
 
 // options answers an OPTIONS request: a browser's preflight, a request for the capabilities of the service (PS3.18 §8.9), or what may be done

@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/verdict"
 )
 
 // count answers how many results a search has in all, whatever limit and offset say: {"count":n}. The standard has no such
@@ -23,12 +24,11 @@ func (s *Server) count(w http.ResponseWriter, r *request) *problem {
 		return newProblem(http.StatusNotAcceptable, "a count is available only as JSON", "ask for "+mediaJSON)
 	}
 	q.match(s.cfg.Names)
-	q.stale = s.stale()
 	var stats dicomsvc.QueryStats
 	if !q.impossible {
 		search := q.query
 		search.Offset, search.Limit, search.Stats = math.MaxInt, 0, &stats // every match is passed over
-		for _, err := range s.archive.Search(access.Undisclosed(r.Context()), r.who, &search) {
+		for _, err := range verdict.Into(&r.verdict, s.archive.Search(access.Undisclosed(r.Context()), r.who, &search)) {
 			if err != nil {
 				return searchFailure(err)
 			}
@@ -36,7 +36,6 @@ func (s *Server) count(w http.ResponseWriter, r *request) *problem {
 	}
 	q.warnIgnored(stats.Described)
 	body := fmt.Sprintf("{\"count\":%d}\n", stats.Matched)
-	r.warnAs(w.Header(), codeStale, q.stale)
 	for _, text := range q.warnings {
 		w.Header().Add("Warning", "299 "+r.root+` "`+text+`"`)
 	}

@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 )
 
 // recodes lists the syntaxes besides the stored one in which the frames can be sent: native first, then compressed, but not what was lossy before.
@@ -79,7 +80,7 @@ func (p *pixels) headerOf(r *request) (*dicom.Dataset, error) {
 		StudyInstanceUIDs: []string{p.in.StudyInstanceUID}, SeriesInstanceUIDs: []string{p.in.SeriesInstanceUID},
 		SOPInstanceUIDs: []string{p.in.SOPInstanceUID},
 	}
-	for found, err := range p.server.archive.Headers(r.Context(), r.who, only) {
+	for found, err := range verdict.Into(&r.verdict, p.server.archive.Headers(r.Context(), r.who, only)) {
 		if err != nil {
 			return nil, err
 		}

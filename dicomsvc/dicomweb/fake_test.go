@@ -23,6 +23,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
 // fakeArchive holds objects in memory; its hooks put faults where a real archive has none to order.
@@ -33,6 +34,7 @@ type fakeArchive struct {
 	items []*fakeItem
 
 	ready     error
+	standing  verdict.Verdict
 	put       func(n int) error // before the n-th object, from 0, is stored
 	syncing   func(uid string)  // when an object has been read to its end
 	lost      string            // UID of an instance that cannot be opened
@@ -83,6 +85,8 @@ func (a *fakeArchive) Caution(context.Context, dicomsvc.Principal, access.Action
 }
 
 // Awaits is false, because the fake migrates nothing.
+func (a *fakeArchive) Standing() verdict.Verdict { return a.standing }
+
 func (a *fakeArchive) Awaits(context.Context, dicomsvc.Principal, query.Selection) bool { return false }
 
 func (a *fakeArchive) Arrivals(context.Context, dicomsvc.Principal, query.Selection) iter.Seq2[query.Arrival, error] {

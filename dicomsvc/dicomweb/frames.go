@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 // pixels is the pixel data of one instance, ready to be sent frame by frame.
@@ -27,7 +28,7 @@ type pixels struct {
 
 // find returns the instance that the path names.
 func (s *Server) find(r *request) (*retrieve.Instance, *problem) {
-	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
+	for in, err := range verdict.Into(&r.verdict, s.archive.Instances(r.Context(), r.who, r.selection())) {
 		if err != nil {
 			return nil, failure(err)
 		}
@@ -38,7 +39,7 @@ func (s *Server) find(r *request) (*retrieve.Instance, *problem) {
 
 // header returns the header of the instance that the path names.
 func (s *Server) header(r *request) (*dicom.Dataset, *problem) {
-	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
+	for found, err := range verdict.Into(&r.verdict, s.archive.Headers(r.Context(), r.who, r.selection())) {
 		if err != nil {
 			return nil, failure(err)
 		}

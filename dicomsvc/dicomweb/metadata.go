@@ -12,29 +12,24 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 // metadata answers with the data sets of a study, series or instance without their bulk values
 // (PS3.18 §10.4.1.1.2). Every bulk value gets a BulkDataURI that this server resolves.
 func (s *Server) metadata(w http.ResponseWriter, r *request) *problem {
-	r.warnAs(w.Header(), codeStale, s.stale())
 	docs, bad := s.describe(r)
 	if bad != nil {
 		return bad
 	}
-	shortfall := r.allowShortfall()
 	etag, bad := s.metadataTag(r, docs)
 	if bad != nil {
 		return bad
 	}
 	h := w.Header()
 	warnOfPatient(s, h, r, r.study)
-	code := http.StatusOK
-	if shortfall.Happened() {
-		code = http.StatusPartialContent // PS3.18 §10.4.3.1
-		r.warnAs(h, codeIncomplete, incompleteWarning)
-		h.Set("Cache-Control", "no-store")
-	} else if notModified(w, r, etag) {
+	code := r.success()
+	if notModified(w, r, etag) {
 		return nil
 	}
 	h.Set("Content-Type", docs.contentType())
@@ -62,7 +57,7 @@ func (s *Server) metadataTag(r *request, docs documents) (string, *problem) {
 	hash := sha256.New()
 	n, line := 0, make([]byte, 0, 256)
 	versions := &reports.Marker{Source: s.archive, Who: r.who}
-	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
+	for in, err := range verdict.Into(&r.verdict, s.archive.Instances(r.Context(), r.who, r.selection())) {
 		if err != nil {
 			return "", failure(err)
 		}
@@ -94,7 +89,7 @@ func (s *Server) writeMetadata(w io.Writer, r *request, docs documents) error {
 	var body []byte
 	var set dicom.Dataset
 	versions := &reports.Marker{Source: s.archive, Who: r.who}
-	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
+	for found, err := range verdict.Aside(s.archive.Headers(r.Context(), r.who, r.judged())) {
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/dicomsvc/wrap"
 )
 
@@ -46,7 +47,7 @@ func checkPages(s *Server, r *request, first string, later []string) *problem {
 	selection := r.selection()
 	selection.SOPInstanceUIDs = append(later, first) // one listing, so the audit log counts every page
 	missing := len(selection.SOPInstanceUIDs)
-	for _, err := range s.archive.Instances(r.Context(), r.who, selection) {
+	for _, err := range verdict.Into(&r.verdict, s.archive.Instances(r.Context(), r.who, selection)) {
 		if err != nil {
 			return failure(err)
 		}
@@ -60,7 +61,7 @@ func checkPages(s *Server, r *request, first string, later []string) *problem {
 }
 
 func firstHeader(s *Server, r *request, of query.Selection) (*retrieve.Instance, *dicom.Dataset, *problem) {
-	for found, err := range s.archive.Headers(r.Context(), r.who, of) {
+	for found, err := range verdict.Into(&r.verdict, s.archive.Headers(r.Context(), r.who, of)) {
 		if err != nil {
 			return nil, nil, failure(err)
 		}

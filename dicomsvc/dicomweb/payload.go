@@ -46,8 +46,12 @@ func notModified(w http.ResponseWriter, r *request, etag string) bool {
 	return true
 }
 
-// hasCopy reports whether the client says that it has the answer with this entity tag.
+// hasCopy reports whether the client says that it has the answer with this entity tag. A part is
+// sent again, because the client's copy may have come as a success.
 func (r *request) hasCopy(etag string) bool {
+	if r.verdict.IsPart() {
+		return false
+	}
 	for held := range strings.SplitSeq(strings.Join(r.Header.Values("If-None-Match"), ","), ",") {
 		held = strings.TrimSpace(held)
 		if held == "*" || held != "" && strings.TrimPrefix(held, "W/") == strings.TrimPrefix(etag, "W/") {

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 // presentation is a presentation state that an image is shown by.
@@ -64,7 +65,7 @@ func (s *Server) presentationOf(r *request, q map[string]string) (*presentation,
 			"give presentationSeriesUID and presentationUID, and leave region, windowCenter and windowWidth out")
 	}
 	only := query.Selection{StudyInstanceUIDs: []string{r.study}, SeriesInstanceUIDs: []string{q["presentationSeriesUID"]}, SOPInstanceUIDs: []string{q["presentationUID"]}}
-	for found, err := range s.archive.Headers(r.Context(), r.who, only) {
+	for found, err := range verdict.Into(&r.verdict, s.archive.Headers(r.Context(), r.who, only)) {
 		if err != nil {
 			return nil, failure(err)
 		}

@@ -29,7 +29,6 @@ type searchQuery struct {
 	unknown, unnamed []string
 	// warnings are the texts of the Warning fields to answer with.
 	warnings []string
-	stale    string // the warning that the results may be old, or ""
 }
 
 // levelOf is the query level of a search resource.
@@ -168,14 +167,6 @@ func (q *searchQuery) match(names dicomsvc.NameMatching) {
 	}
 }
 
-// stale says that answers may be old (design P7), "" when they are not.
-func (s *Server) stale() string {
-	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
-		return "This node has been behind the rest of the archive for " + strconv.Itoa(seconds) + " seconds or more. Results may lack recent changes at other nodes."
-	}
-	return ""
-}
-
 // warnIgnored names the keys with a value that restricted nothing. described tells that headers were read.
 func (q *searchQuery) warnIgnored(described bool) {
 	var ignored []string
@@ -189,6 +180,22 @@ func (q *searchQuery) warnIgnored(described bool) {
 		q.warnings = append(q.warnings, "These keys cannot be matched at this level and were ignored: "+strings.Join(ignored, ", ")+".")
 	}
 }
+
+// unreturned names the attributes that were asked for, and that no match at this level can have.
+func (q *searchQuery) unreturned() (names []string) {
+	for tag := range q.include {
+		_, isReturned := query.Supports(tag, q.query.Level)
+		isInHeaders := q.query.Level == dicomsvc.LevelImage && query.InHeaders(tag) // the verdict says if they were not read
+		if !isReturned && !isInHeaders && !slices.Contains(alwaysAnswered, tag) {
+			names = append(names, cmp.Or(tag.Keyword(), tag.Hex()))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// alwaysAnswered are the attributes that a search adds to what the catalog keeps.
+var alwaysAnswered = []dicom.Tag{dicom.SpecificCharacterSet, dicom.TimezoneOffsetFromUTC, dicom.InstanceAvailability, dicom.RetrieveURL}
 
 // warn adds a remark to the answer; an empty one is none.
 func (r *request) warn(h http.Header, text string) {

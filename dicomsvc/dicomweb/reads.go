@@ -2,7 +2,6 @@ package dicomweb
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
 // This file serves the answers that hold only some of the instances that their path names. Their
@@ -27,9 +27,9 @@ func (s revisions) has(in *retrieve.Instance) bool { return s[in.Revision()] }
 // them, it must call countOnly, or list them again with countedHeaders.
 func (r *request) candidates(from archive, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
 	return func(yield func(*retrieve.Described, error) bool) {
-		for found, err := range from.Headers(access.CountedLater(r.Context()), r.who, sel) {
-			// ErrIncomplete is on record already, and a new listing would repeat the fetch.
-			r.uncounted = !errors.Is(err, query.ErrIncomplete)
+		for found, err := range verdict.Into(&r.verdict, from.Headers(access.CountedLater(r.Context()), r.who, sel)) {
+			// A failed fetch is on record already, and a new listing would repeat it.
+			r.uncounted = err == nil || !r.verdict.Uncopied
 			if !yield(found, err) {
 				return
 			}
@@ -41,7 +41,7 @@ func (r *request) candidates(from archive, sel query.Selection) iter.Seq2[*retri
 // then gives that record access.OutcomeNotSent.
 func (r *request) recordUnsent(from archive) {
 	if r.uncounted {
-		for range from.Instances(r.Context(), r.who, r.selection()) {
+		for range verdict.Aside(from.Instances(r.Context(), r.who, r.judged())) {
 			break // a listing that fails leaves its own record
 		}
 	}
@@ -57,9 +57,9 @@ type readCounter struct {
 }
 
 func (r *request) newCounter(from archive) *readCounter {
-	c, sel := &readCounter{r: r}, r.selection()
+	c, sel := &readCounter{r: r}, r.judged()
 	sel.Filter = c.wants
-	c.next, c.stop = iter.Pull2(from.Instances(access.CountedSingly(r.Context()), r.who, sel))
+	c.next, c.stop = iter.Pull2(verdict.Aside(from.Instances(access.CountedSingly(r.Context()), r.who, sel)))
 	return c
 }
 
@@ -97,9 +97,9 @@ func (r *request) countIfBodiless(from archive, chosen revisions, etag string) *
 		return nil
 	}
 	r.uncounted = false
-	sel, missing := r.selection(), len(chosen)
+	sel, missing := r.judged(), len(chosen)
 	sel.Filter = chosen.has
-	for in, err := range from.Instances(r.Context(), r.who, sel) {
+	for in, err := range verdict.Aside(from.Instances(r.Context(), r.who, sel)) {
 		if err != nil {
 			return failure(err)
 		}
@@ -119,7 +119,7 @@ func (r *request) countedHeaders(from archive, chosen revisions, parts *partWrit
 	return func(yield func(*retrieve.Described, error) bool) {
 		counter := r.newCounter(from)
 		defer counter.stop()
-		sel, missing := r.selection(), len(chosen)
+		sel, missing := r.judged(), len(chosen)
 		sel.Filter = chosen.has
 		for found, err := range r.candidates(from, sel) {
 			if err != nil {

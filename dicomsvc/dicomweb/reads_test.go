@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
 // servedNow is an archive that lists one instance, whatever is selected.
@@ -28,11 +29,13 @@ func (s servedNow) Instances(context.Context, dicomsvc.Principal, query.Selectio
 }
 
 func (s servedNow) Headers(context.Context, dicomsvc.Principal, query.Selection) iter.Seq2[*retrieve.Described, error] {
-	return func(yield func(*retrieve.Described, error) bool) { yield(nil, s.err) }
+	return func(yield func(*retrieve.Described, error) bool) {
+		_ = yield(nil, s.err) && yield(nil, status.ErrUnavailable)
+	}
 }
 
 func TestAFailedChoiceIsListedAgainUnlessThatRepeatsAFetch(t *testing.T) {
-	for err, again := range map[error]bool{status.ErrUnavailable: true, query.ErrIncomplete: false} {
+	for err, again := range map[error]bool{status.ErrUnavailable: true, verdict.Verdict{Uncopied: true}: false} {
 		r := &request{Request: httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)}
 		for range r.candidates(servedNow{err: err}, query.Selection{}) {
 		}

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/internal/layout"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 // Media types of rendered images (PS3.18 Table 8.7.4-1).
@@ -101,7 +102,7 @@ func (g *rendering) open(r *request) *problem {
 	compared := map[string]bool{} // the series whose best level was tried
 	headers := r.candidates(g.server.archive, r.selection())
 	if r.instance != "" {
-		headers = g.server.archive.Headers(r.Context(), r.who, r.selection())
+		headers = verdict.Into(&r.verdict, g.server.archive.Headers(r.Context(), r.who, r.selection()))
 	}
 	for found, err := range headers {
 		if err != nil {

@@ -182,6 +182,9 @@ func (s *Server) sendMultipart(w http.ResponseWriter, r *request, status int, in
 	if err != nil {
 		return failure(err)
 	}
+	if status == http.StatusOK && r.instance == "" { // the frames of one instance are no part
+		status = r.success()
+	}
 	parts := &partWriter{boundary: boundary, inner: inner}
 	w.Header().Set("Content-Type", parts.contentType())
 	return s.stream(w, r, status, func(w io.Writer) error {

@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 )
 
 // plan is how the instances of a retrieve request will be sent.
@@ -39,7 +40,7 @@ func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 	p := &plan{forms: make(map[string]offer), refuse: make(map[string]int), zip: r.wantsZIP()}
 	hash := sha256.New()
 	r.confirmed = p.zip // a saved file loses the Warning header
-	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
+	for in, err := range verdict.Into(&r.verdict, s.archive.Instances(r.Context(), r.who, r.selection())) {
 		if err != nil {
 			return nil, failure(err)
 		}
@@ -133,7 +134,6 @@ func (p *plan) notAcceptable() *problem {
 // retrieve answers WADO-RS for studies, series and instances (PS3.18 §10.4): PS3.10 files, each streamed
 // out of the archive with its digest checked.
 func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
-	r.warnAs(w.Header(), codeStale, s.stale())
 	if r.Method == http.MethodGet && !r.wantsZIP() && viewerOf(r.Context()) == nil && s.archive.Awaits(r.Context(), r.who, r.selection()) {
 		return sendArriving(s, w, r)
 	}
@@ -154,7 +154,7 @@ func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 	case p.zip:
 		return s.retrieveZIP(w, r, p)
 	}
-	return s.sendMultipart(w, r, http.StatusOK, mediaDICOM, func(w io.Writer, parts *partWriter) error {
+	return s.sendMultipart(w, r, r.success(), mediaDICOM, func(w io.Writer, parts *partWriter) error {
 		return s.sendInstances(r, p, func(in *retrieve.Instance, form offer, size int64) (io.Writer, error) {
 			return w, parts.part(w, form.contentType(), instanceURL(r.root, in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID), size)
 		})
@@ -164,8 +164,9 @@ func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 // sendInstances writes every instance as a PS3.10 file to where next says.
 func (s *Server) sendInstances(r *request, p *plan, next func(in *retrieve.Instance, form offer, size int64) (io.Writer, error)) error {
 	var failed error
+	sel := r.judged()
 	found := func(yield func(*retrieve.Instance) bool) {
-		for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
+		for in, err := range verdict.Aside(s.archive.Instances(r.Context(), r.who, sel)) {
 			if failed = err; err != nil || !yield(in) {
 				return
 			}

@@ -4,13 +4,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
-	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
 // returned are the attributes of each level that a search answers with unasked (PS3.18 Tables 10.6.3-3
@@ -106,7 +107,6 @@ func (s *Server) search(w http.ResponseWriter, r *request) *problem {
 		return bad
 	}
 	q.match(s.cfg.Names)
-	q.stale = s.stale()
 	docs, bad := s.describe(r)
 	if bad != nil {
 		return bad
@@ -120,7 +120,6 @@ func (s *Server) search(w http.ResponseWriter, r *request) *problem {
 		q.limit = most
 	}
 	a := &answer{server: s, request: r, query: q, docs: docs, project: projectionOf(r.target, q), capped: capped}
-	a.shortfall = r.allowShortfall()
 	a.reply = &reply{w: w, status: http.StatusOK, early: a.foresee}
 	err := s.zipped(a.reply, r, a.write)
 	if err != nil {
@@ -162,8 +161,6 @@ type answer struct {
 	stats   dicomsvc.QueryStats // of the search under way
 	sent    int
 	more    bool // there are results beyond the cap
-
-	shortfall *query.Shortfall
 }
 
 // header sets the fields of the answer.
@@ -178,12 +175,11 @@ func (a *answer) header(more bool) {
 	if more {
 		warnings = append(warnings, "There are additional results that can be requested.")
 	}
-	a.request.warnAs(h, codeStale, a.query.stale)
 	for _, text := range warnings {
 		a.request.warn(h, text)
 	}
-	if a.shortfall.Happened() {
-		a.request.warnAs(h, codeIncomplete, incompleteWarning)
+	if names := a.query.unreturned(); len(names) > 0 {
+		a.request.warnAs(h, verdict.CodeUnread, "These attributes are not returned at this level: "+strings.Join(names, ", ")+".")
 	}
 }
 
@@ -193,7 +189,7 @@ func (a *answer) foresee() error {
 	if a.capped {
 		q := a.query.query
 		q.Offset, q.Limit = q.Offset+a.query.limit, 1
-		for _, err := range a.server.archive.Search(access.Undisclosed(a.request.Context()), a.request.who, &q) {
+		for _, err := range verdict.Into(&a.request.verdict, a.server.archive.Search(access.Undisclosed(a.request.Context()), a.request.who, &q)) {
 			if err != nil {
 				return err
 			}
@@ -225,7 +221,7 @@ func (a *answer) matches(w io.Writer) error {
 	}
 	var body []byte
 	versions := &reports.Marker{Source: a.server.archive, Who: a.request.who}
-	for m, err := range a.server.archive.Search(a.request.Context(), a.request.who, &q) {
+	for m, err := range verdict.Into(&a.request.verdict, a.server.archive.Search(a.request.Context(), a.request.who, &q)) {
 		if err != nil {
 			return err
 		}

@@ -286,18 +286,19 @@ func TestSearchWarnings(t *testing.T) {
 	if got := s.get(t, "/studies?fuzzymatching=true&PatientName=x").want(t, 200).Header.Get("Warning"); got != "" {
 		t.Errorf("Warning %q where fuzzy matching is offered", got)
 	}
-	behind := dicomsvc.StaleAfter - 1
-	s = newService(t, func(c *Config, _ *fakeArchive) { c.Behind = func() time.Duration { return behind } })
-	for want := range 2 {
+	var archive *fakeArchive
+	s = newService(t, func(_ *Config, a *fakeArchive) { archive = a })
+	for want, behind := range []time.Duration{0, 10 * time.Second} {
+		archive.standing.Behind = behind
 		for _, path := range []string{"/studies", "/studies/count"} {
 			if got := s.get(t, path).want(t, 200).Header.Get("Warning"); strings.HasPrefix(got, "299 ") != (want == 1) || want == 1 && !strings.Contains(got, "for 10 seconds") {
 				t.Errorf("%s, %v behind: Warning %q", path, behind, got)
 			}
 		}
-		behind++
 	}
 	study := "/studies/" + s.load(t, fileCT1)[0].StudyInstanceUID
-	for _, behind = range []time.Duration{0, time.Minute} {
+	for _, behind := range []time.Duration{0, time.Minute} {
+		archive.standing.Behind = behind
 		for path, status := range map[string]int{study: 200, study + "/metadata": 200, "/studies/1.2.3.4": 404, "/studies/1.2.3.4/metadata": 404} {
 			if got := s.get(t, path).want(t, status).Header.Get("Warning"); strings.Contains(got, "for 60 seconds") != (behind > 0) {
 				t.Errorf("%s, %v behind: Warning %q", path, behind, got)

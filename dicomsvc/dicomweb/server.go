@@ -22,7 +22,6 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomweb/internal/remux"
 	"osteon/dicomsvc/ingest"
@@ -31,6 +30,7 @@ import (
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
 // Config is what a Server is made of.
@@ -62,8 +62,6 @@ type Config struct {
 	// Names is what a search with fuzzymatching=true does about person names. 0: it matches them literally, and says so.
 	Names dicomsvc.NameMatching
 
-	// Behind tells for how long this node has been behind the rest of the ring: from dicomsvc.StaleAfter on, searches and retrievals say so. Nil: never.
-	Behind func() time.Duration
 	// Codecs decode and encode frames for clients that do not take the stored ones.
 	Codecs pixel.Codecs
 	// Refusals takes whatever is refused or fails. Nil: none is kept.
@@ -109,6 +107,7 @@ func (c Config) check() (faults []error) {
 // archive is what the handlers need of dicomsvc.Archive; tests put faults behind it.
 type archive interface {
 	Ready() error
+	Standing() verdict.Verdict
 	Authorize(ctx context.Context, p dicomsvc.Principal, act access.Action) error
 	Put(ctx context.Context, req ingest.PutRequest) (ingest.PutResult, error)
 	Search(ctx context.Context, p dicomsvc.Principal, q *dicomsvc.Query) iter.Seq2[*dicomsvc.Match, error]
@@ -132,6 +131,8 @@ type object = Object
 type opened struct{ *dicomsvc.Archive }
 
 func (o opened) Issuers() *query.Issuers { return o.Queries().Issuers() }
+
+func (o opened) Standing() verdict.Verdict { return o.Ring().Standing() }
 
 func (o opened) Ready() error { return o.Backlog().Ready() }
 
@@ -216,8 +217,9 @@ type request struct {
 	accept acceptable
 	root   string // absolute URL of the service, without a slash at the end
 
-	confirmed bool // query.Selection.Confirmed, for every listing of the request
-	uncounted bool // recordUnsent must list again if the request fails
+	verdict   verdict.Verdict // of all that the request has listed so far
+	confirmed bool            // query.Selection.Confirmed, for every listing of the request
+	uncounted bool            // recordUnsent must list again if the request fails
 	// native estimates the bytes of uncompressed pixels and data sets that stream will send.
 	native int64
 }
@@ -312,10 +314,13 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, v *visit) (target
 	h.Set("Cache-Control", "private, no-cache")
 	h.Add("Vary", "Accept, Accept-Encoding, Authorization")
 	req := &request{
-		Request: r.WithContext(cluster.WatchUnheard(r.Context())), target: t, who: who, params: params,
+		Request: r, target: t, who: who, params: params,
 		accept: acceptOf(r, valuesOf(params, "accept")), root: s.rootOf(r),
 	}
-	warner := &unheardWriter{ResponseWriter: w, request: req}
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		req.verdict = s.archive.Standing()
+	}
+	warner := &verdictWriter{ResponseWriter: w, request: req}
 	defer warner.warn() // for a problem, or an answer without a body
 	if bad = s.dispatch(warner, req); bad != nil {
 		req.recordUnsent(s.archive)

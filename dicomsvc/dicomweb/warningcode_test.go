@@ -7,11 +7,11 @@ import (
 )
 
 func TestWarningsAndProblemsCarryCodes(t *testing.T) {
-	var behind time.Duration
-	s := newService(t, func(c *Config, _ *fakeArchive) { c.Behind = func() time.Duration { return behind } })
+	var archive *fakeArchive
+	s := newService(t, func(_ *Config, a *fakeArchive) { archive = a })
 	study := "/studies/" + s.load(t, fileCT1)[0].StudyInstanceUID
 	for want, lag := range map[string]time.Duration{"": 0, "stale": time.Minute} {
-		behind = lag
+		archive.standing.Behind = lag
 		for _, path := range []string{"/studies", "/studies/count", study, study + "/metadata"} {
 			if got := s.get(t, path).want(t, 200).Header.Get("Osteon-Warning"); got != want {
 				t.Errorf("%s: code %q, want %q", path, got, want)

@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 const mediaZIP = "application/zip"
@@ -24,7 +25,7 @@ func (s *Server) retrieveZIP(w http.ResponseWriter, r *request, p *plan) *proble
 	name := "studies"
 	if !p.many {
 		var err error
-		if name, err = export.NameOf(s.archive.Headers(access.Undisclosed(r.Context()), r.who, r.selection())); err != nil {
+		if name, err = export.NameOf(verdict.Aside(s.archive.Headers(access.Undisclosed(r.Context()), r.who, r.judged()))); err != nil {
 			return failure(err)
 		}
 	}
@@ -43,7 +44,7 @@ func (s *Server) retrieveZIP(w http.ResponseWriter, r *request, p *plan) *proble
 			return err
 		}
 		issuers := s.archive.Issuers()
-		for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
+		for found, err := range verdict.Aside(s.archive.Headers(r.Context(), r.who, r.judged())) {
 			if err == nil {
 				err = set.List(r.Context(), issuers, found)
 			}
@@ -59,8 +60,8 @@ func (s *Server) discOf(r *request) *export.Disc {
 	ctx := r.Context()
 	return &export.Disc{
 		Codecs: s.cfg.Codecs, Issuers: s.archive.Issuers(), Painters: s.largeFrames,
-		Instances: s.archive.Instances(access.Undisclosed(ctx), r.who, r.selection()),
-		Headers:   s.archive.Headers(ctx, r.who, r.selection()),
+		Instances: verdict.Aside(s.archive.Instances(access.Undisclosed(ctx), r.who, r.judged())),
+		Headers:   verdict.Aside(s.archive.Headers(ctx, r.who, r.judged())),
 		Open:      func(in *retrieve.Instance) (export.Object, error) { return s.archive.Open(ctx, r.who, in) },
 		Frames:    func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.archive.Frames(ctx, r.who, in) },
 	}

@@ -279,9 +279,7 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 		if err := q.Check(ctx, item); err != nil {
 			return study, err
 		}
-		if err := q.cfg.Ring.AwaitWhole(ctx, p, item.Study); err != nil {
-			return study, err
-		}
+		q.cfg.Ring.Hear(ctx, item.Study, true)
 		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
 		defer cancel()
 		isLate = !q.seesBacklog && q.cfg.awaitOwn(soon, item.Study) != nil

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -167,7 +168,7 @@ func (f *Finder) ofPerson(ctx context.Context, p catalog.Principal, patient cata
 }
 
 func (f *Finder) search(ctx context.Context, p catalog.Principal, keys ...catalog.Key) (matches []*catalog.Match, err error) {
-	for m, err := range f.Query.Search(ctx, p, &catalog.Query{Level: catalog.LevelStudy, Keys: keys, Limit: studiesMax + 1}) {
+	for m, err := range verdict.Aside(f.Query.Search(ctx, p, &catalog.Query{Level: catalog.LevelStudy, Keys: keys, Limit: studiesMax + 1})) {
 		if err != nil {
 			return nil, err
 		}

@@ -22,6 +22,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -125,7 +126,7 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		named(uid)
 	}
 	found := false
-	for offer, err := range j.Query.Offers(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true, Content: content}) {
+	for offer, err := range verdict.Aside(j.Query.Offers(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true, Content: content})) {
 		in := offer.Instance
 		j.current = offer
 		if err == nil && j.check != nil {

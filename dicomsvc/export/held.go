@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -68,7 +69,7 @@ func (s *Service) Preview(ctx context.Context, by catalog.Principal, study, prof
 	if err != nil {
 		return preview, err
 	}
-	for found, err := range s.cfg.Query.LeanHeaders(ctx, by, query.Selection{StudyInstanceUIDs: []string{study}}) {
+	for found, err := range verdict.Aside(s.cfg.Query.LeanHeaders(ctx, by, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		if err == nil {
 			preview.Instances++
 			if p.Cleaner.LeavesUnchecked(found.Header) && !found.Instance.Whose().Stray {

@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 // checkIssuer refuses a request for the issuer that cannot be met, before any byte is written.
@@ -19,7 +20,7 @@ func (j *job) checkIssuer(ctx context.Context, r Request) error {
 	if err != nil {
 		return err
 	}
-	for in, err := range j.Query.Instances(access.Undisclosed(ctx), j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}}) {
+	for in, err := range verdict.Aside(j.Query.Instances(access.Undisclosed(ctx), j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}})) {
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -29,7 +30,7 @@ func (s *Service) Name(ctx context.Context, by catalog.Principal, r Request) (st
 		return pseudonymousName(p.PatientID, p.StudyUID), err
 	}
 	study := query.Selection{StudyInstanceUIDs: []string{r.Study}}
-	return NameOf(s.cfg.Query.LeanHeaders(access.Undisclosed(ctx), by, study))
+	return NameOf(verdict.Aside(s.cfg.Query.LeanHeaders(access.Undisclosed(ctx), by, study)))
 }
 
 // NameOf names a study by the first header of its own patient, as in

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -88,7 +89,7 @@ func (s *Service) PlanDisc(ctx context.Context, by catalog.Principal, uids []str
 func (s *Service) discStudy(ctx context.Context, by catalog.Principal, uid string) (found *catalog.Match, err error) {
 	q := &catalog.Query{Level: catalog.LevelStudy, Limit: 1, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{uid}}}}
 	if dicom.UsableUID(uid) {
-		for found, err = range s.cfg.Query.Search(access.Undisclosed(ctx), by, q) {
+		for found, err = range verdict.Aside(s.cfg.Query.Search(access.Undisclosed(ctx), by, q)) {
 			break
 		}
 	}
@@ -111,7 +112,7 @@ func (s *Service) StudiesOf(ctx context.Context, by catalog.Principal, patient c
 	}
 	for _, key := range person {
 		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-		for m, err := range s.cfg.Query.Search(access.Undisclosed(ctx), by, q) {
+		for m, err := range verdict.Aside(s.cfg.Query.Search(access.Undisclosed(ctx), by, q)) {
 			if err != nil {
 				return nil, err
 			} else if m.PatientKey == key {
@@ -142,7 +143,7 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 	named(name)
 	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, Content: cmp.Or(content, access.ContentFinal)}
 	disc := &Disc{
-		Instances: s.cfg.Query.Instances(access.Undisclosed(ctx), by, all), Headers: s.discHeaders(ctx, by, all, r.Check),
+		Instances: verdict.Aside(s.cfg.Query.Instances(access.Undisclosed(ctx), by, all)), Headers: s.discHeaders(ctx, by, all, r.Check),
 		Issuers: s.cfg.Query.Issuers(), Codecs: s.cfg.Codecs(), Painters: s.painters, Chosen: len(studies), Language: r.Language,
 		Frames: func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.cfg.Retrieve.Frames(ctx, by, in) },
 		Open: func(in *retrieve.Instance) (Object, error) {
@@ -174,7 +175,7 @@ func (s *Service) discHeaders(ctx context.Context, by catalog.Principal, all que
 			}
 			one := all
 			one.StudyInstanceUIDs, one.Filter = []string{uid}, func(in *retrieve.Instance) bool { return !in.Whose().Stray }
-			for found, err := range s.cfg.Query.LeanHeaders(ctx, by, one) {
+			for found, err := range verdict.Aside(s.cfg.Query.LeanHeaders(ctx, by, one)) {
 				if !yield(found, err) || err != nil {
 					return
 				}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -158,7 +159,7 @@ func (q *request) searchInOrder(asked *catalog.Query, byPatient bool) iter.Seq2[
 			}
 			return more
 		}
-		for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, asked) {
+		for m, err := range verdict.Aside(q.cfg.Archive.Queries().Search(q.ctx, q.who, asked)) {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -161,7 +162,7 @@ func (q *request) textOf(study string, sr reports.Object) (string, error) {
 		return "", nil
 	}
 	one := query.Selection{StudyInstanceUIDs: []string{study}, SeriesInstanceUIDs: []string{sr.SeriesInstanceUID}, SOPInstanceUIDs: []string{sr.SOPInstanceUID}}
-	for described, err := range q.cfg.Archive.Queries().Headers(q.ctx, q.who, one) {
+	for described, err := range verdict.Aside(q.cfg.Archive.Queries().Headers(q.ctx, q.who, one)) {
 		if err != nil {
 			return "", err
 		}

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -103,7 +104,7 @@ func (q *request) studiesWith(level catalog.Level, tag dicom.Tag) func(token) ([
 			return nil, nil
 		}
 		query := &catalog.Query{Level: level, Keys: []catalog.Key{key}, Relational: true}
-		for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, query) {
+		for m, err := range verdict.Aside(q.cfg.Archive.Queries().Search(q.ctx, q.who, query)) {
 			if err != nil {
 				return nil, err
 			}
@@ -236,7 +237,7 @@ func (q *request) studiesIdentified(t token) (uids []string, err error) {
 		return uids, nil
 	}
 	key := catalog.Key{Tag: dicom.AccessionNumber, VR: dicom.SH, Values: []string{literal(t.value)}}
-	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{key}}) {
+	for m, err := range verdict.Aside(q.cfg.Archive.Queries().Search(q.ctx, q.who, &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{key}})) {
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -78,7 +79,7 @@ func (q *request) ownPatients() (own selection[catalog.PatientKey]) {
 
 // attributesOf returns the patient's attributes, or nil if the caller sees no study of the patient.
 func (q *request) attributesOf(key catalog.PatientKey) (*dicom.Dataset, error) {
-	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, queryOf(catalog.LevelPatient, key)) {
+	for m, err := range verdict.Aside(q.cfg.Archive.Queries().Search(q.ctx, q.who, queryOf(catalog.LevelPatient, key))) {
 		if err != nil {
 			return nil, err
 		}

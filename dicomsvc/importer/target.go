@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -158,7 +159,7 @@ func keyOf(tag dicom.Tag, value string) []catalog.Key {
 
 // search returns the matches whose attribute has exactly the value, each with its patient's issuer.
 func (s *Service) search(ctx context.Context, p catalog.Principal, level catalog.Level, tag dicom.Tag, value string) (found []*dicom.Dataset, err error) {
-	for m, err := range s.cfg.Query.Search(ctx, p, &catalog.Query{Level: level, Keys: keyOf(tag, value), Limit: matchesMax}) {
+	for m, err := range verdict.Aside(s.cfg.Query.Search(ctx, p, &catalog.Query{Level: level, Keys: keyOf(tag, value), Limit: matchesMax})) {
 		if err != nil {
 			return nil, err
 		}

@@ -4,37 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/retrieve"
-	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
-// ErrIncomplete says that a study could not be fetched in full from the archive that it is migrated
-// from. It wraps status.ErrUnavailable.
-var ErrIncomplete = fmt.Errorf("%w: the old archive did not send the whole study; try again, or see osteon migrate status", status.ErrUnavailable)
-
-// A Shortfall records that an answer lacks instances, for a front end that can say so.
-type Shortfall struct{ happened atomic.Bool }
-
-type shortfallKey struct{}
-
-// AllowShortfall returns a context in which Search and Instances end without ErrIncomplete if a
-// part of the study is here. They set the Shortfall before they yield anything.
-func AllowShortfall(ctx context.Context) (context.Context, *Shortfall) {
-	s := new(Shortfall)
-	return context.WithValue(ctx, shortfallKey{}, s), s
-}
-
-// Happened reports whether an answer lacked instances.
-func (s *Shortfall) Happened() bool { return s != nil && s.happened.Load() }
+// errUncopied says that a study could not be fetched in full from the archive that it is migrated
+// from. It never leaves the package, because the verdict says it.
+var errUncopied = errors.New("the old archive did not send the whole study")
 
 // awaitedOf returns the awaited studies that sel names and view covers.
 func (s *Service) awaitedOf(ctx context.Context, p catalog.Principal, view *scope, sel Selection) (list []awaited, err error) {
@@ -71,63 +54,39 @@ func (s *Service) awaitedOf(ctx context.Context, p catalog.Principal, view *scop
 
 // fetch copies the studies one after another. The cause of a failure is left to the migration's
 // status, because it names hosts and other details that a reader has no right to.
-func (s *Service) fetch(ctx context.Context, p catalog.Principal, studies []awaited) (failure error) {
+func (s *Service) fetch(ctx context.Context, studies []awaited) (failure error) {
 	e := *s.finder.elsewhere.Load()
 	for _, a := range studies {
 		if err := e.Fetch(ctx, a.UID); ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if err != nil {
-			failure = ErrIncomplete
+			failure = errUncopied
 		}
 		// Another node may have received the instances.
-		if err := s.cfg.Ring.AwaitWhole(ctx, p, a.UID); err != nil {
-			return err
-		}
+		s.cfg.Ring.Hear(ctx, a.UID, true)
 	}
 	return failure
 }
 
 // await fetches the awaited studies that sel names. It returns once they are whole, or once the
-// instances that sel names by UID are here. After ErrIncomplete the caller yields what there is,
-// and then that error.
-func (s *Service) await(ctx context.Context, p catalog.Principal, act access.Action, sel Selection) error {
-	shortfall, _ := ctx.Value(shortfallKey{}).(*Shortfall)
-	if shortfall.Happened() {
-		return nil // this request has tried already
-	}
+// instances that sel names by UID are here. isUncopied is set if they did not come.
+func (s *Service) await(ctx context.Context, p catalog.Principal, act access.Action, sel Selection) (isUncopied bool, _ error) {
 	studies, err := s.awaitedOf(ctx, p, s.finder.scopeOf(p, act), sel)
 	if len(studies) == 0 {
-		return err
+		return false, err
 	}
 	if named := len(set(sel.SOPInstanceUIDs)); named > 0 {
-		return s.watch(ctx, p, sel, studies, func(arrived []*retrieve.Instance) bool {
+		err = s.watch(ctx, p, sel, studies, func(arrived []*retrieve.Instance) bool {
 			named -= len(arrived)
 			return named > 0
 		})
+	} else {
+		err = s.fetch(ctx, studies)
 	}
-	if err = s.fetch(ctx, p, studies); shortfall == nil || !errors.Is(err, ErrIncomplete) {
-		return err
+	if errors.Is(err, errUncopied) {
+		return true, nil
 	}
-	listErr := s.finder.selected(ctx, p, sel, func(*retrieve.Instance) bool {
-		shortfall.happened.Store(true)
-		err = nil
-		return false
-	})
-	return cmp.Or(listErr, err)
-}
-
-// untilStopped returns yield, and clears the error that is to be yielded last once the consumer stops.
-func untilStopped[T any](yield func(T, error) bool, last *error) func(T, error) bool {
-	if *last == nil {
-		return yield
-	}
-	return func(v T, err error) bool {
-		more := yield(v, err)
-		if !more {
-			*last = nil
-		}
-		return more
-	}
+	return false, err
 }
 
 // watch calls each with the instances of sel that are here, and then with those that arrive while
@@ -153,7 +112,7 @@ func (s *Service) watch(ctx context.Context, p catalog.Principal, sel Selection,
 	fetching, cancel := context.WithCancel(ctx)
 	defer cancel()
 	fetched := make(chan error, 1)
-	go func() { fetched <- s.fetch(fetching, p, studies) }() // ends with fetching
+	go func() { fetched <- s.fetch(fetching, studies) }() // ends with fetching
 	for pause := arrivalPauseMin; ; pause = min(pause*3/2, arrivalPauseMax) {
 		var failure error
 		ended := false
@@ -190,7 +149,7 @@ type Arrival struct {
 
 // Arrivals is Instances for a caller that does not need the whole list first. It fetches the
 // studies that are not copied yet, and yields their instances as they come. The first Arrival is
-// empty. It ends with ErrIncomplete unless everything has come.
+// empty. A second verdict follows the last one, because only then is it known what has come.
 func (s *Service) Arrivals(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[Arrival, error] {
 	return func(yield func(Arrival, error) bool) {
 		c, err := s.finder.guard.Begin(p, access.Retrieve)
@@ -220,14 +179,16 @@ func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, y
 			owed[a.UID], missing = a.Instances, missing+a.Instances
 		}
 	}
-	if !yield(Arrival{Missing: missing}, nil) {
+	before := s.cfg.Ring.Standing()
+	if !verdict.Hand(before, yield) || !yield(Arrival{Missing: missing}, nil) {
 		return nil
 	}
-	if len(studies) == 0 { // copied since the caller asked
-		if err := s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...); err != nil {
-			return err
-		}
+	// This also finds the studies to leave out, and the images of those that were copied since the
+	// caller asked. The awaited ones are judged once they are here.
+	if _, err := s.judgeSelection(ctx, c.Who, view, &sel); err != nil {
+		return err
 	}
+	more, isAnyGiven := true, false
 	out := s.finder.handover(c, sel) // the stored attributes decide from here on
 	var failure error
 	err = s.watch(ctx, c.Who, sel, studies, func(arrived []*retrieve.Instance) bool {
@@ -247,9 +208,18 @@ func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, y
 				owed[in.ShownIn()]--
 				missing--
 			}
-			covered = append(covered, in)
+			covered, isAnyGiven = append(covered, in), true
 		}
-		return yield(Arrival{covered, missing}, nil)
+		more = yield(Arrival{covered, missing}, nil)
+		return more
 	})
-	return cmp.Or(failure, err)
+	isUncopied := errors.Is(err, errUncopied)
+	if failure != nil || !more || err != nil && !isUncopied {
+		return cmp.Or(failure, err)
+	}
+	after, err := s.judgeSelection(ctx, c.Who, view, &sel)
+	if after.Uncopied = isUncopied; err != nil || !verdict.Hand(after, yield) || isAnyGiven {
+		return err
+	}
+	return refusalOf(after)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -46,7 +47,7 @@ func (s *Service) ReadThrough(e Elsewhere) { s.finder.elsewhere.Store(&e) }
 // elsewhereFor returns nil unless p is a client and a migration runs.
 func (f *Finder) elsewhereFor(ctx context.Context, p catalog.Principal) (Elsewhere, error) {
 	e := f.elsewhere.Load()
-	if e == nil || p.Kind == catalog.PrincipalSystem || p.Kind == catalog.PrincipalNode {
+	if e == nil || !cluster.IsClient(p) {
 		return nil, nil
 	}
 	if active, err := (*e).Any(ctx); !active || err != nil {

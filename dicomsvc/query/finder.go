@@ -59,6 +59,9 @@ func (f *Finder) selected(ctx context.Context, p catalog.Principal, s Selection,
 		return f.selectedByUID(ctx, p, s, allowed, visit)
 	}
 	for _, study := range studies {
+		if s.leftOut[study] {
+			continue
+		}
 		if more, err := f.EachOfStudy(ctx, p, s, study, visit); !more || err != nil {
 			return err
 		}

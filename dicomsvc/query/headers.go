@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -109,7 +110,7 @@ func (h *headerSearch) take(m *catalog.Match, err error) bool {
 func (h *headerSearch) pass() bool {
 	held := h.held
 	h.held, h.passing = nil, true
-	return !slices.ContainsFunc(held, func(m *catalog.Match) bool { return !h.give(m) })
+	return verdict.Hand(verdict.Verdict{Unread: true}, h.yield) && !slices.ContainsFunc(held, func(m *catalog.Match) bool { return !h.give(m) })
 }
 
 // give yields a match when it is on the page that was asked for. It returns false behind the last one.

@@ -5,11 +5,14 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -28,7 +31,11 @@ type Selection struct {
 	// Filter, if set, says which of the named instances Instances, Offers, Arrivals and Headers
 	// yield. The audit log does not count the others.
 	Filter func(*retrieve.Instance) bool `json:"-"`
+	// Judged, if set, is the verdict that an earlier listing of the same request got for these
+	// studies. The listing hands it over again, and neither asks other nodes nor fetches.
+	Judged *verdict.Verdict `json:"-"`
 
+	leftOut map[string]bool // by Study Instance UID
 	// means, if set, says which of the awaited studies with one of PatientIDs are fetched.
 	means func(study string, whose catalog.Whose) bool
 }
@@ -47,8 +54,8 @@ func (s Selection) check() error {
 // Instances yields the served versions that sel names, study by study, series by series, by Instance
 // Number. Nothing is yielded when nothing matches. It reads a page at a time and holds no reader while the
 // caller is at work. Errors: ErrDenied, ErrMalformed, ErrLimit, ErrUnavailable when a study changed so that
-// its listing cannot go on. It first waits for what a migration has not copied yet, and ends with
-// ErrIncomplete if that does not come.
+// its listing cannot go on. It first waits for what other nodes have acknowledged, and for what a
+// migration has not copied yet. Then it hands over its verdict; see package verdict.
 func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Instance, error] {
 	return func(yield func(*retrieve.Instance, error) bool) {
 		for offer, err := range s.Offers(ctx, p, sel) {
@@ -81,39 +88,7 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 			err = sel.check()
 		}
 		if err == nil {
-			incomplete := s.await(ctx, c.Who, access.Retrieve, sel)
-			yield = untilStopped(yield, &incomplete)
-			out, offered, more := s.finder.handover(&c, sel), false, true
-			missing, found := len(sel.SOPInstanceUIDs), map[string]bool{} // of the named instances
-			var refused error
-			visit := func(in *retrieve.Instance) bool {
-				if missing > 0 {
-					missing, found[in.SOPInstanceUID] = missing-1, true
-				}
-				var allowed bool
-				allowed, refused = out.allows(ctx, in)
-				offered = offered || allowed
-				wanted := allowed && (sel.Filter == nil || sel.Filter(in))
-				more = refused == nil && (!wanted || yield(Offer{in, out}, nil))
-				return more
-			}
-			if missing == 0 { // all there are
-				err = s.awaitWhole(ctx, c.Who, sel)
-			}
-			if err == nil {
-				err = s.finder.selected(ctx, c.Who, sel, visit)
-			}
-			if missing > 0 && more && err == nil {
-				behind := s.cfg.Ring.AwaitWhole(ctx, c.Who, sel.StudyInstanceUIDs...)
-				err = s.finder.selected(ctx, c.Who, sel, func(in *retrieve.Instance) bool { return found[in.SOPInstanceUID] || visit(in) })
-				if missing > 0 && more {
-					err = cmp.Or(err, behind)
-				}
-			}
-			if offered && c.Instances == 0 {
-				c.Outcome = access.OutcomeNotSent
-			}
-			err = cmp.Or(refused, err, incomplete)
+			err = s.offers(ctx, &c, sel, yield)
 		}
 		if err != nil {
 			yield(Offer{}, err)
@@ -121,17 +96,87 @@ func (s *Service) Offers(ctx context.Context, p catalog.Principal, sel Selection
 	}
 }
 
-// awaitWhole waits until this node can list all of the studies that sel covers, or refuses. A
-// selection by patient or series first needs the catalog to say which studies those are.
-func (s *Service) awaitWhole(ctx context.Context, p catalog.Principal, sel Selection) error {
-	if err := s.cfg.Ring.AwaitWhole(ctx, p, sel.StudyInstanceUIDs...); err != nil || len(sel.StudyInstanceUIDs) > 0 {
+func (s *Service) offers(ctx context.Context, c *access.Call, sel Selection, yield func(Offer, error) bool) error {
+	out := s.finder.handover(c, sel)
+	v, each, err := s.prepare(ctx, c.Who, out, sel)
+	if err != nil || !verdict.Hand(v, yield) {
 		return err
 	}
-	studies, err := s.finder.studiesOf(ctx, p, sel)
-	if err != nil || len(studies) == 0 {
-		return err
+	var refused error
+	offered, more := false, true
+	err = each(func(in *retrieve.Instance) bool {
+		var allowed bool
+		allowed, refused = out.allows(ctx, in)
+		offered = offered || allowed
+		wanted := allowed && (sel.Filter == nil || sel.Filter(in))
+		more = refused == nil && (!wanted || yield(Offer{in, out}, nil))
+		return more
+	})
+	if offered && c.Instances == 0 {
+		c.Outcome = access.OutcomeNotSent
 	}
-	return s.cfg.Ring.AwaitWhole(ctx, p, studies...)
+	if !offered {
+		err = cmp.Or(err, refusalOf(v))
+	}
+	return cmp.Or(refused, err)
+}
+
+// An instanceWalk calls visit with one instance after another, until visit returns false.
+type instanceWalk func(visit func(*retrieve.Instance) bool) error
+
+// prepare returns the verdict on a selection, and the instances that it is about.
+func (s *Service) prepare(ctx context.Context, p catalog.Principal, out *handover, sel Selection) (v verdict.Verdict, _ instanceWalk, err error) {
+	walk := func(visit func(*retrieve.Instance) bool) error { return s.finder.selected(ctx, p, sel, visit) }
+	if sel.Judged != nil {
+		return *sel.Judged, walk, nil
+	} else if !cluster.IsClient(p) {
+		return v, walk, nil
+	}
+	v = s.cfg.Ring.Standing()
+	if v.Uncopied, err = s.await(ctx, p, access.Retrieve, sel); err != nil {
+		return v, nil, err
+	}
+	if len(sel.SOPInstanceUIDs) > 0 {
+		return s.prepareNamed(ctx, p, out, sel, v)
+	}
+	found, err := s.judgeSelection(ctx, p, out.view, &sel)
+	v.Add(found)
+	return v, walk, err
+}
+
+// prepareNamed is prepare for named instances. If they are all here, the rest of their study does
+// not matter, and no other node is asked.
+func (s *Service) prepareNamed(ctx context.Context, p catalog.Principal, out *handover, sel Selection, v verdict.Verdict) (verdict.Verdict, instanceWalk, error) {
+	var here []*retrieve.Instance
+	lookUp := func() error {
+		here = here[:0]
+		return s.finder.selected(ctx, p, sel, func(in *retrieve.Instance) bool {
+			here = append(here, in)
+			return true
+		})
+	}
+	err := lookUp()
+	if len(here) < len(sel.SOPInstanceUIDs) && err == nil {
+		var found verdict.Verdict
+		if found, err = s.judgeSelection(ctx, p, out.view, &sel); err == nil {
+			err = lookUp()
+		}
+		if len(here) < len(sel.SOPInstanceUIDs) {
+			v.Add(found)
+		}
+	}
+	if err != nil {
+		return v, nil, err
+	}
+	allowed := slices.DeleteFunc(slices.Clone(here), func(in *retrieve.Instance) bool {
+		isCovered, _ := out.view.study(ctx, in.ShownIn()) // the walk meets an error again
+		return !isCovered
+	})
+	v.Resent, err = s.isAnyResent(ctx, allowed)
+	return v, func(visit func(*retrieve.Instance) bool) error {
+		slices.Values(here)(visit)
+		return nil
+	}, err
 }
 
 // Headers yields the headers of the served versions that sel names, in the order of Instances. Sealed

@@ -19,6 +19,10 @@ const (
 	// arrivalPauseMin and arrivalPauseMax bound the growing pause between two looks for the instances
 	// that a migration has fetched.
 	arrivalPauseMin, arrivalPauseMax = 10 * time.Millisecond, 500 * time.Millisecond
+	// openFor is how long after its last image a study may get another; see wasOpen.
+	openFor = time.Hour
+	// heardAtOnce is how many studies of one retrieval the other nodes are asked about at a time.
+	heardAtOnce = 16
 	// selectionMax bounds the unique keys of one retrieve request.
 	selectionMax = 10000
 	// scopeKnownMax bounds the studies of which one call remembers whether the caller's view covers them.

@@ -11,15 +11,17 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
 // Search yields what matches q (PS3.4 §C.2.2.2), in the catalog's stable order, from the local replica
 // and from what this node holds unapplied; at IMAGE level also by the headers, see InHeaders. It stops when ctx ends. A consumer that takes longer than
 // readerLease over it sees the state of a later moment in what follows. Errors: ErrDenied, ErrMalformed for
-// a query that cannot be asked.
+// a query that cannot be asked. It first hands over its verdict; see package verdict.
 func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Query) iter.Seq2[*catalog.Match, error] {
 	return func(yield func(*catalog.Match, error) bool) {
 		c, err := s.finder.guard.Begin(p, access.Query)
@@ -36,11 +38,13 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		defer s.countSearch(s.cfg.Now())
 		yield = disclosing(ctx, &c, yield)
 		q, take := s.inLocalTime(q), yield
-		var incomplete error
-		if q.Level > catalog.LevelStudy && q.Check() == nil {
-			incomplete = s.await(ctx, c.Who, access.Query, Selection{StudyInstanceUIDs: subjectOf(q).Studies})
-			yield = untilStopped(yield, &incomplete)
-			take = yield
+		v, isHeard, err := s.judgeQuery(ctx, c.Who, q)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		if !verdict.Hand(v, yield) {
+			return
 		}
 		absent, err := s.withAbsent(ctx, c.Who, q, yield)
 		if err != nil {
@@ -70,13 +74,7 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		if view != nil && q.Level <= catalog.LevelStudy && c.Study == "" {
 			search.Within, err = Reach{view}.Clauses(ctx)
 		}
-		asked := q.Offset > 0 // for the page before
-		if !asked && c.Study != "" && s.cfg.Ring.IsGrowing(ctx, c.Study) {
-			s.cfg.Ring.Gather(ctx, c.Who, c.Study)
-			asked = true
-		} else if c.Study != "" {
-			s.cfg.Ring.NoteLostSite(ctx)
-		}
+		asked := isHeard || q.Offset > 0 // for the page before
 		for more := true; more && err == nil; {
 			more, err = s.searchOn(ctx, &c, search, seen)
 			if err == nil && c.Instances == 0 && !asked && s.cfg.Ring.Gather(ctx, c.Who, c.Study) {
@@ -91,10 +89,56 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		if absent != nil && err == nil {
 			err = absent.finish(&c)
 		}
-		if err = cmp.Or(err, incomplete); err != nil {
+		if err == nil && c.Instances == 0 && q.Level > catalog.LevelStudy && !v.IsPlain() {
+			err = s.unlessAnyHere(ctx, c.Study, refusalOf(v))
+		}
+		if err != nil {
 			yield(nil, err)
 		}
 	}
+}
+
+// judgeQuery returns the verdict on a search. Only the series and instances of named studies can be
+// a part. isHeard is set if other nodes were asked.
+func (s *Service) judgeQuery(ctx context.Context, p catalog.Principal, q *catalog.Query) (v verdict.Verdict, isHeard bool, err error) {
+	if !cluster.IsClient(p) {
+		return v, false, nil
+	}
+	v = s.cfg.Ring.Standing()
+	studies := slices.DeleteFunc(slices.Clone(subjectOf(q).Studies), func(uid string) bool { return uid == "" })
+	if len(studies) == 0 || q.Check() != nil {
+		return v, false, nil
+	}
+	if q.Level == catalog.LevelStudy {
+		isHeard = len(studies) == 1 && s.cfg.Ring.IsGrowing(ctx, studies[0])
+		if isHeard && q.Offset == 0 { // for the counts
+			s.cfg.Ring.Gather(ctx, p, studies[0])
+		}
+		return v, isHeard, nil
+	}
+	if v.Uncopied, err = s.await(ctx, p, access.Query, Selection{StudyInstanceUIDs: studies}); err != nil {
+		return v, false, err
+	}
+	found, err := s.judge(ctx, s.finder.scopeOf(p, access.Query), studies)
+	v.Add(found)
+	return v, true, err
+}
+
+// unlessAnyHere returns refusal, unless a search within one study found nothing although a part of
+// the study is here.
+func (s *Service) unlessAnyHere(ctx context.Context, study string, refusal error) error {
+	if refusal == nil || study == "" {
+		return nil
+	}
+	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.OutlineOf(study))
+	if err != nil {
+		return err
+	}
+	defer done()
+	if _, err := r.Study(ctx, study); status.IsNotFound(err) {
+		return refusal
+	}
+	return nil
 }
 
 // countSearch notes the duration of a search that has ended.

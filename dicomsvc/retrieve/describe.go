@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -424,7 +425,12 @@ func (src *Source) Headers(ctx context.Context, instances iter.Seq2[*Instance, e
 			return true
 		}
 		for in, err := range instances {
-			if err != nil {
+			if verdict.Is(err) {
+				if !yield(nil, err) {
+					return
+				}
+				continue
+			} else if err != nil {
 				if pass() {
 					yield(nil, err)
 				}

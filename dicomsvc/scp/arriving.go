@@ -3,10 +3,9 @@ package scp
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 )
 
 // rounds calls send once for the listed instances. For a study that a migration has not copied
@@ -17,8 +16,9 @@ func (t *transfer) rounds(ctx context.Context, send func() error) error {
 		return send()
 	}
 	missing := 0
-	for arrival, err := range t.server.cfg.Archive.Queries().Arrivals(access.CountedLater(ctx), t.caller.principal, *t.arriving) {
+	for arrival, err := range verdict.Into(&t.verdict, t.server.cfg.Archive.Queries().Arrivals(access.CountedLater(ctx), t.caller.principal, *t.arriving)) {
 		if err != nil {
+			t.verdict = verdict.Verdict{Behind: t.verdict.Behind} // cutShort counts what is missing
 			t.cutShort(ctx, missing, err)
 			return nil
 		}
@@ -34,6 +34,9 @@ func (t *transfer) rounds(ctx context.Context, send func() error) error {
 		}
 	}
 	t.expect(0) // the other archive's count may have been too high
+	if t.verdict.Uncopied {
+		t.uncopied = missing
+	}
 	return nil
 }
 
@@ -53,9 +56,6 @@ func (t *transfer) cutShort(ctx context.Context, missing int, err error) {
 		return
 	}
 	t.counters.Remaining = 0
-	if errors.Is(err, query.ErrIncomplete) {
-		missing = max(missing, 1)
-	}
 	t.counters.Failed = max(t.counters.Failed+missing, 1)
 	t.why = cmp.Or(t.why, err.Error())
 }

@@ -13,11 +13,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/ingest"
@@ -359,14 +359,13 @@ func TestWorklistAnswersAsDCMTKDoes(t *testing.T) {
 
 // TestDCMTKTakesStaleAnswers: findscu takes an answer that may be incomplete as it takes any other.
 func TestDCMTKTakesStaleAnswers(t *testing.T) {
-	var behind atomic.Int64
-	s := start(t, func(c *Config) { c.Behind = func() time.Duration { return time.Duration(behind.Load()) } })
+	s := start(t)
 	people(s)
 	for _, tt := range []struct {
 		behind time.Duration
 		says   bool
-	}{{dicomsvc.StaleAfter - 1, false}, {dicomsvc.StaleAfter, true}, {math.MaxInt64, true}} {
-		behind.Store(int64(tt.behind))
+	}{{cluster.StaleAfter - 1, false}, {cluster.StaleAfter, true}, {math.MaxInt64, true}} {
+		s.lag.Store(int64(tt.behind))
 		out := s.tool("findscu", "-d", "-S", "-aec", "OSTEON", "-k", "QueryRetrieveLevel=STUDY", "-k", "PatientName=smith*", "-k", "StudyInstanceUID")
 		if !strings.Contains(out, "[1.2.3") || !strings.Contains(out, "0x0000: Success") || strings.Contains(out, "may be incomplete") != tt.says {
 			t.Errorf("%v behind: findscu got %s", tt.behind, out)

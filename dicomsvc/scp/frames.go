@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 )
 
 // frameCut is what a retrieval at FRAME level wants of an instance (PS3.4 §Y.3.2): frames from 0, ascending, and the key that names them.
@@ -48,7 +49,7 @@ func frameKey(id *dicom.Dataset) (key *dicom.Element, err error) {
 // frames finds the frames that key names of the one instance that sel does.
 func (t *transfer) frames(ctx context.Context, sel query.Selection, key dicom.Element) (*frameCut, error) {
 	archive, who := t.server.cfg.Archive, t.caller.principal
-	for in, err := range archive.Instances(ctx, who, sel) {
+	for in, err := range verdict.Aside(archive.Instances(ctx, who, sel)) {
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ const hiddenPerAnswer = 250
 
 // describeRing answers the question about handover.WholeRing.
 func (s *Server) describeRing(ctx context.Context, c *caller, yield func(*dicom.Dataset, uint16) error) dimse.Result {
+	standing := s.cfg.Archive.Ring().Standing()
 	d, err := dicomsvc.GiverOf(s.cfg.Archive).Whole(ctx, c.principal)
 	if err != nil {
 		return failure(err)
@@ -31,7 +32,7 @@ func (s *Server) describeRing(ctx context.Context, c *caller, yield func(*dicom.
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
-	return s.complete(ctx)
+	return s.complete(standing)
 }
 
 // addDossier completes the answer about a study.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -117,12 +118,13 @@ type service struct {
 
 	mu           sync.Mutex
 	destinations map[string]string
+	lag          atomic.Int64 // of its catalog
 }
 
 func start(t testing.TB, change ...func(*Config)) *service {
 	t.Helper()
 	s := &service{t: t, dir: t.TempDir(), destinations: map[string]string{}}
-	s.archive = openArchive(t, s.dir)
+	s.archive = openArchive(t, s.dir, func(c *dicomsvc.Config) { c.Lag = func() time.Duration { return time.Duration(s.lag.Load()) } })
 	cfg := Config{
 		Archive: s.archive, AETitle: "OSTEON", Promiscuous: true, Now: time.Now, Grace: 5 * time.Second,
 		Destination: func(title string) []string {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -23,7 +22,7 @@ import (
 // destination. Statuses: those of result; A801 for a destination that is not registered; A701 when the
 // instances cannot be listed; A900 with the element at fault; 0124; C000.
 func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progress) dimse.Result {
-	ctx = access.WithRequest(cluster.WatchUnheard(ctx), &access.Request{Operation: "C-MOVE", Object: r.Destination})
+	ctx = access.WithRequest(ctx, &access.Request{Operation: "C-MOVE", Object: r.Destination})
 	addresses := s.cfg.Destination(r.Destination)
 	if len(addresses) == 0 || s.cfg.Dial == nil {
 		s.cfg.Archive.Guard().Audit(ctx, access.Record{

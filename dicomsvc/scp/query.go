@@ -10,7 +10,6 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/audit/recorder"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/hl7/reports"
@@ -18,6 +17,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
 // identifierError is a refused identifier with the element at fault: status A900 (PS3.4 §C.4.1.1.4).
@@ -243,10 +243,10 @@ func (s *Server) addressee(c *caller, id *dicom.Dataset) *query.Addressee {
 }
 
 // Find answers C-FIND (PS3.4 §C.4.1): one pending response a match, in the catalog's order, as long as the
-// peer reads. Statuses: FF00, or FF01 where a key is not supported; 0000; A900 with the element at fault;
+// peer reads. Statuses: FF00, or FF01 where a key is not supported; 0000; B000 for a part; A900 with the element at fault;
 // A700; 0124; C000; FE00 after a C-CANCEL.
 func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dicom.Dataset, uint16) error) dimse.Result {
-	ctx = cluster.WatchUnheard(recorder.WithIdentifier(ctx, r.SOPClass, r.Identifier))
+	ctx = recorder.WithIdentifier(ctx, r.SOPClass, r.Identifier)
 	c := callerOf(r.Session)
 	if slices.Contains(worklists, r.SOPClass) {
 		return s.findWork(ctx, c, r, yield)
@@ -277,7 +277,8 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 		return failure(err)
 	}
 	given := map[string]bool{} // own IDs at the level PATIENT, where linked patients become one
-	for m, err := range s.cfg.Archive.Search(ctx, c.principal, search) {
+	var v verdict.Verdict
+	for m, err := range verdict.Into(&v, s.cfg.Archive.Search(ctx, c.principal, search)) {
 		if err == nil {
 			m.Attributes, err = versions.Mark(ctx, m.Attributes, m.Attributes)
 		}
@@ -317,21 +318,25 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
-	return s.complete(ctx)
+	return s.complete(v)
 }
 
 // complete is the final response to a query whose matches were all sent.
-func (s *Server) complete(ctx context.Context) dimse.Result {
-	return dimse.Result{Status: dimse.StatusSuccess, ErrorComment: s.stale(ctx)}
+func (s *Server) complete(v verdict.Verdict) dimse.Result {
+	r := dimse.Result{Status: dimse.StatusSuccess, ErrorComment: s.commentOn(v)}
+	if v.IsPart() {
+		r.Status = dimse.StatusCoerced
+	}
+	return r
 }
 
-// stale is the Error Comment of answers that may lack what was stored elsewhere (design P7), "" when they do not: no status says that.
-func (s *Server) stale(ctx context.Context) string {
-	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
-		return fmt.Sprintf("may be incomplete: this node is %d s behind the others", seconds)
-	}
-	if cluster.WasUnheard(ctx) {
-		return "may be incomplete: not every node of the archive answered"
+// commentOn returns the Error Comment of an answer that has ended. No status says that a node is
+// stale (design P7), so a success has one too if the node was behind at its start or at its end.
+func (s *Server) commentOn(v verdict.Verdict) string {
+	v.Add(s.cfg.Archive.Ring().Standing())
+	v.Unread = false // the status of each match has said that
+	if reasons := v.Reasons(); len(reasons) > 0 {
+		return reasons[0].Brief
 	}
 	return ""
 }

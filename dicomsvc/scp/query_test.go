@@ -10,11 +10,11 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -544,14 +544,13 @@ func TestBehaviour57AnswersAreWellFormed(t *testing.T) {
 
 // TestStaleAnswersSaySo: a node that is cut off answers what it knows as a success, and says in the Error Comment that there may be more.
 func TestStaleAnswersSaySo(t *testing.T) {
-	var behind atomic.Int64
-	s := start(t, func(c *Config) { c.Behind = func() time.Duration { return time.Duration(behind.Load()) } })
+	s := start(t)
 	people(s)
 	for _, tt := range []struct {
 		behind time.Duration
 		says   bool
-	}{{dicomsvc.StaleAfter - 1, false}, {dicomsvc.StaleAfter, true}, {math.MaxInt64, true}} {
-		behind.Store(int64(tt.behind))
+	}{{cluster.StaleAfter - 1, false}, {cluster.StaleAfter, true}, {math.MaxInt64, true}} {
+		s.lag.Store(int64(tt.behind))
 		c := s.retriever([]string{explicit}, true, ctStorage)
 		r, _ := get(t, c, identifier("STUDY", dicom.StudyInstanceUID, "1.2.1"), nil, dimse.StatusSuccess)
 		if r.Status != dimse.StatusSuccess || (r.ErrorComment != "") != tt.says || len(r.ErrorComment) > commentMax {

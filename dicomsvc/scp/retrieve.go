@@ -13,7 +13,6 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -24,6 +23,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 )
 
 // selection reads the unique keys of a retrieve identifier (PS3.4 §C.4.2.1.4): one value each above the
@@ -94,6 +94,8 @@ type transfer struct {
 	list      []wanted
 	arriving  *query.Selection // if set, list is filled in rounds
 	listed    time.Time
+	verdict   verdict.Verdict
+	uncopied  int  // instances that a migration did not bring, if the old archive has counted them
 	bare      bool // bulk data stay here
 	cut       *frameCut
 	shipment  *exchange.Shipment // nil unless Ship sends the instances
@@ -154,7 +156,7 @@ func (t *transfer) collect(ctx context.Context, sel query.Selection) error {
 		return shared[s]
 	}
 	t.listed = t.server.cfg.Now()
-	for in, err := range t.server.cfg.Archive.Instances(access.CountedLater(ctx), t.caller.principal, sel) {
+	for in, err := range verdict.Into(&t.verdict, t.server.cfg.Archive.Instances(access.CountedLater(ctx), t.caller.principal, sel)) {
 		if err != nil {
 			return err
 		}
@@ -255,13 +257,20 @@ func (t *transfer) report() (stop func()) {
 }
 
 // result is the final response (PS3.4 Tables C.4-2 and C.4-3): success, B000 when something failed or was warned
-// of, A702 when nothing could be sent, FE00 after a C-CANCEL; with the instances that failed.
+// of, A702 when nothing could be sent, FE00 after a C-CANCEL; with the instances that failed. The images that a part
+// lacks count as failed.
 func (t *transfer) result(ctx context.Context) dimse.Result {
 	n := t.count()
-	r := dimse.Result{Status: dimse.StatusSuccess, Counters: &n, FailedInstances: t.failed, ErrorComment: t.server.stale(ctx)}
+	isAnyFailed := n.Failed > 0
+	if t.verdict.IsPart() {
+		n.Failed += max(t.verdict.Missing+t.verdict.LeftOut, t.uncopied, 1)
+	}
+	r := dimse.Result{Status: dimse.StatusSuccess, Counters: &n, FailedInstances: t.failed, ErrorComment: t.server.commentOn(t.verdict)}
 	switch {
 	case ctx.Err() != nil && n.Remaining > 0:
 		r.Status = dimse.StatusCancel
+	case t.verdict.IsPart() && !isAnyFailed:
+		r.Status = dimse.StatusCoerced
 	case n.Failed > 0 && n.Completed+n.Warning == 0:
 		r.Status, r.ErrorComment = dimse.StatusSubOperations, "no instance could be sent"
 		r.Advice.Why = r.ErrorComment + ": " + t.why
@@ -303,7 +312,7 @@ func finishing(ctx context.Context, grace time.Duration) (work context.Context, 
 // Statuses: those of result; A701 when the instances cannot be listed; A900 with the
 // element at fault; 0124; C000.
 func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) dimse.Result {
-	ctx = access.WithRequest(cluster.WatchUnheard(ctx), &access.Request{Operation: "C-GET"})
+	ctx = access.WithRequest(ctx, &access.Request{Operation: "C-GET"})
 	t, err := s.begin(ctx, &r.FindRequest, dimse.CGetRQ, &g.Progress)
 	if err != nil {
 		return notBegun(err)
@@ -386,7 +395,7 @@ func (t *transfer) resolved(ctx context.Context, list []wanted) iter.Seq[*retrie
 
 // resolve looks up what is to be sent next: where it is may have changed since it was listed.
 func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*retrieve.Instance {
-	var sel query.Selection
+	sel := query.Selection{Judged: new(verdict.Verdict)} // an instance that is gone fails by itself
 	for _, w := range batch {
 		sel.SOPInstanceUIDs = append(sel.SOPInstanceUIDs, w.instance)
 	}

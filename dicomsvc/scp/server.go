@@ -66,9 +66,6 @@ type Config struct {
 	// OperationsMax is the asynchronous operations window agreed to in each direction of an association (PS3.7
 	// §D.3.3.3), 1 for none; 0: the default of package dimse.
 	OperationsMax int
-	// Behind tells for how long this node has been behind the rest of the ring: from dicomsvc.StaleAfter on, the final responses of queries and
-	// retrievals say so. Nil: never.
-	Behind func() time.Duration
 	// Refusals takes whatever is refused or fails; nil: none is kept.
 	Refusals *refusal.Log
 	// Short says that the process is short of file descriptors: new associations are told to come again. Nil: never.

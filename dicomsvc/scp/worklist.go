@@ -31,6 +31,7 @@ func (s *Server) findWork(ctx context.Context, c *caller, r *dimse.FindRequest, 
 	if r.SOPClass == dimse.ModalityWorklistFind {
 		find = s.cfg.Archive.Worklist
 	}
+	standing := s.cfg.Archive.Ring().Standing()
 	for item, err := range find(ctx, c.principal, keys, how) {
 		if err != nil {
 			if ctx.Err() == nil {
@@ -48,5 +49,5 @@ func (s *Server) findWork(ctx context.Context, c *caller, r *dimse.FindRequest, 
 			return dimse.Result{Status: dimse.StatusCancel}
 		}
 	}
-	return s.complete(ctx)
+	return s.complete(standing)
 }

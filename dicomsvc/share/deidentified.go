@@ -19,6 +19,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -143,7 +144,7 @@ func (d *deidentified) entries(ctx context.Context, p catalog.Principal, sel que
 				offer.Count(ctx)
 				d.stored.Store(e.shown.Digest, in)
 			}
-			if !yield(e, err) || err != nil {
+			if !yield(e, err) || err != nil && !verdict.Is(err) {
 				return
 			}
 		}
@@ -152,7 +153,7 @@ func (d *deidentified) entries(ctx context.Context, p catalog.Principal, sel que
 
 // heldBack counts the objects of the link that are not shown.
 func (d *deidentified) heldBack(ctx context.Context, p catalog.Principal) (n int, err error) {
-	for e, err := range d.entries(access.Undisclosed(ctx), p, query.Selection{StudyInstanceUIDs: d.link.Studies}) {
+	for e, err := range verdict.Aside(d.entries(access.Undisclosed(ctx), p, query.Selection{StudyInstanceUIDs: d.link.Studies})) {
 		if err != nil {
 			return 0, err
 		}
@@ -180,7 +181,7 @@ func (d *deidentified) original(ctx context.Context, p catalog.Principal, sel qu
 		}
 	}
 	out.SeriesInstanceUIDs, out.SOPInstanceUIDs = uids[:len(sel.SeriesInstanceUIDs)], uids[len(sel.SeriesInstanceUIDs):]
-	out.Filter = sel.Filter
+	out.Filter, out.Judged = sel.Filter, sel.Judged
 	return out, true, nil
 }
 
@@ -191,7 +192,7 @@ func (d *deidentified) originalUID(ctx context.Context, p catalog.Principal, stu
 	if known, ok := originals.Get(keyOf(uid)); ok && d.project.Cleaner.UID(known) == uid {
 		return known, nil
 	}
-	for in, err := range d.links.cfg.Archive.Instances(access.Undisclosed(ctx), p, query.Selection{StudyInstanceUIDs: studies}) {
+	for in, err := range verdict.Aside(d.links.cfg.Archive.Instances(access.Undisclosed(ctx), p, query.Selection{StudyInstanceUIDs: studies})) {
 		if err != nil {
 			return "", err
 		}
@@ -216,10 +217,10 @@ func (d *deidentified) Instances(ctx context.Context, p catalog.Principal, sel q
 		}
 		for e, err := range d.entries(ctx, p, original) {
 			if err != nil {
-				yield(nil, err)
-				return
-			}
-			if shown := e.shown; !e.heldBack && !yield(&shown, nil) {
+				if !yield(nil, err) || !verdict.Is(err) {
+					return
+				}
+			} else if shown := e.shown; !e.heldBack && !yield(&shown, nil) {
 				return
 			}
 		}
@@ -246,7 +247,7 @@ func (d *deidentified) Headers(ctx context.Context, p catalog.Principal, sel que
 				header, err = o.header(len(sel.SOPInstanceUIDs) > 0)
 				o.Close()
 			}
-			if !yield(&retrieve.Described{Instance: in, Header: header}, err) || err != nil {
+			if !yield(&retrieve.Described{Instance: in, Header: header}, err) || err != nil && !verdict.Is(err) {
 				return
 			}
 		}

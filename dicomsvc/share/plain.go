@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -59,7 +60,7 @@ func (s plain) Search(ctx context.Context, p catalog.Principal, q *catalog.Query
 			if err == nil && q.Level == catalog.LevelSeries {
 				err = s.recount(ctx, p, m)
 			}
-			if !yield(m, err) || err != nil {
+			if !yield(m, err) || err != nil && !verdict.Is(err) {
 				return
 			}
 		}
@@ -72,7 +73,7 @@ func (s plain) recount(ctx context.Context, p catalog.Principal, series *catalog
 		return nil
 	}
 	n, keys := 0, []catalog.Key{studyKey(series.StudyInstanceUID), {Tag: dicom.SeriesInstanceUID, VR: dicom.UI, Values: []string{series.SeriesInstanceUID}}}
-	for _, err := range s.archive.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelImage, Keys: keys}) {
+	for _, err := range verdict.Aside(s.archive.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelImage, Keys: keys})) {
 		if n++; err != nil {
 			return err
 		}
@@ -107,7 +108,7 @@ func (s plain) matchShown(ctx context.Context, p catalog.Principal, studies []st
 func (s plain) countShown(ctx context.Context, p catalog.Principal, study string) (*dicom.Dataset, error) {
 	shown, instances := dicom.ItemWith(dicom.StudyInstanceUID, study), 0
 	var modalities []string
-	for m, err := range s.archive.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{studyKey(study)}}) {
+	for m, err := range verdict.Aside(s.archive.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{studyKey(study)}})) {
 		if err == nil {
 			err = s.recount(ctx, p, m)
 		}

@@ -41,6 +41,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/share/handout"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -259,7 +260,7 @@ func (s *Service) admit(ctx context.Context, call *access.Call, r *record, uid s
 	queries := s.cfg.Archive.Queries()
 	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{studyKey(uid)}, Limit: 1}
 	var found *catalog.Match
-	for m, err := range queries.Search(access.Undisclosed(ctx), call.Who, q) {
+	for m, err := range verdict.Aside(queries.Search(access.Undisclosed(ctx), call.Who, q)) {
 		if err != nil {
 			return err
 		}

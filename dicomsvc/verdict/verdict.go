@@ -132,6 +132,12 @@ func Into[T any](v *Verdict, listing iter.Seq2[T, error]) iter.Seq2[T, error] {
 	}
 }
 
+// Is reports whether an error of a listing is a Verdict, so that the listing goes on.
+func Is(err error) bool {
+	_, is := err.(Verdict)
+	return is
+}
+
 // Aside returns a listing without its verdicts, for a lookup whose items do not become an answer.
 func Aside[T any](listing iter.Seq2[T, error]) iter.Seq2[T, error] {
 	return Into(new(Verdict), listing)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -38,7 +39,7 @@ func (k *keptRecords) Record(_ context.Context, r access.Record) {
 // any other is a token of that name, and a request without one is anonymous.
 func apiOf(routes ...Route) (http.Handler, *keptRecords) {
 	kept := new(keptRecords)
-	s := &Server{guard: access.New(access.Config{Recorder: kept, Now: time.Now}), routes: routes}
+	s := &Server{guard: access.New(access.Config{Recorder: kept, Now: time.Now}), routes: routes, standing: func() (v verdict.Verdict) { return v }}
 	return s.API(func(r *http.Request) (catalog.Principal, error) {
 		switch token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "); token {
 		case "":

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
 	"osteon/node/internal/button"
 	"osteon/node/member"
@@ -112,7 +113,7 @@ func (h *buttonAPI) values(c call) (map[string]string, error) {
 	}
 	key := catalog.Key{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{c.uid()}}
 	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{key}}
-	for m, err := range h.query.Search(access.Undisclosed(c.ctx), c.by, q) {
+	for m, err := range verdict.Aside(h.query.Search(access.Undisclosed(c.ctx), c.by, q)) {
 		if err != nil {
 			return nil, err
 		}

@@ -13,8 +13,9 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 
-	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
 	"osteon/node/listen"
 )
@@ -48,7 +49,25 @@ type conn struct {
 	base string // precedes the path of each route
 
 	reason string // for the audit record of each request
+	heard  *verdicts
 }
+
+// verdicts sums up what the headers of a Client's answers have said.
+type verdicts struct {
+	mu sync.Mutex
+
+	all verdict.Verdict
+}
+
+func (v *verdicts) add(other verdict.Verdict) verdict.Verdict {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.all.Add(other)
+	return v.all
+}
+
+// Verdict returns what the node's answers to this Client have lacked so far.
+func (c *Client) Verdict() verdict.Verdict { return c.ringClient.heard.add(verdict.Verdict{}) }
 
 // Dial returns a client of the node that serves dir. Nothing is connected yet.
 func Dial(dir string) *Client {
@@ -69,6 +88,9 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
+	if c.heard == nil {
+		c.heard = new(verdicts)
+	}
 	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, ruleClient{c}, importClient{c}, sendClient{c}, shareClient{c}}
 }
 
@@ -116,9 +138,7 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 	if err != nil {
 		return nil, err
 	}
-	if response.Header.Get(warningHeader) == cluster.UnheardCode {
-		cluster.NoteUnheard(ctx)
-	}
+	a.heard.add(verdict.OfHeader(response.Header))
 	if response.StatusCode == http.StatusOK {
 		return response, nil
 	}

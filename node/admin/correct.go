@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/dicomsvc/workflow"
 	"osteon/node/config"
 	"osteon/node/internal/desk"
@@ -282,7 +283,7 @@ func (h *correctionAPI) patient(c call) (Patient, error) {
 	report.Values = valuesText(set)
 	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 	related := map[string]bool{}
-	for m, err := range h.query.Search(c.ctx, c.by, q) {
+	for m, err := range verdict.Into(c.verdict, h.query.Search(c.ctx, c.by, q)) {
 		if err != nil {
 			return Patient{}, err
 		}

@@ -6,15 +6,15 @@ import (
 	"net/http"
 	"slices"
 
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
 // dispatch serves one route. It authorizes the caller before any of the body is read.
 func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r, badReason := withReason(r.WithContext(cluster.WatchUnheard(r.Context())))
+		r, badReason := withReason(r)
 		v, r := beginVisit(route, r)
 		permit, err := s.guard.Begin(caller(r), route.Action)
 		if route.Action == Anyone || route.Action == SignedIn && permit.Who.Kind != catalog.PrincipalAnonymous {
@@ -29,9 +29,12 @@ func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Princi
 			writeAdminError(w, r, err)
 			return
 		}
-		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body, request: r, header: w.Header(), visit: v}
+		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body, request: r, header: w.Header(), visit: v, verdict: new(verdict.Verdict)}
 		maps.DeleteFunc(c.query, func(name string, _ []string) bool { return !slices.Contains(route.Query, name) })
-		out := &response{ResponseWriter: w, ctx: c.ctx}
+		if route.Guarded() {
+			*c.verdict = s.standing()
+		}
+		out := &response{ResponseWriter: w, verdict: c.verdict}
 		if err = badReason; err == nil {
 			err = route.serve(out, c)
 		}

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -210,7 +211,7 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 		}
 		passed := q.Offset
 		q.Keys, q.Extended.Names = append(keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name.key}}), name.how
-		for m, err := range h.query.Search(c.ctx, c.by, &q) {
+		for m, err := range verdict.Into(c.verdict, h.query.Search(c.ctx, c.by, &q)) {
 			switch {
 			case err != nil:
 				return nil, false, err

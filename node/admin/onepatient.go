@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -52,7 +53,7 @@ func patientChoices(c call, queries *query.Service, text string) (key catalog.Pa
 	}
 	best := len(issuers)
 	q := &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-	for m, err := range queries.Search(access.Undisclosed(c.ctx), c.by, q) {
+	for m, err := range verdict.Aside(queries.Search(access.Undisclosed(c.ctx), c.by, q)) {
 		if err != nil {
 			return key, nil, err
 		}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node/health"
 	"osteon/node/member"
@@ -105,7 +106,7 @@ func (h *relayAPI) answerErrand(ctx context.Context, _ place.NodeID, req member.
 }
 
 func (h *relayAPI) resultOf(ctx context.Context, e errand) (r errandResult) {
-	answer, err := h.perform(call{ctx: ctx, by: e.By}, e)
+	answer, err := h.perform(call{ctx: ctx, verdict: new(verdict.Verdict), by: e.By}, e)
 	if err == nil {
 		r.Answer, err = json.Marshal(answer)
 	}

@@ -12,8 +12,8 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/textfile"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -99,6 +99,8 @@ type call struct {
 	header http.Header
 	// visit is the request's audit record. It is nil for callers in Go.
 	visit *visit
+	// verdict goes into the header of the answer. A handler adds those of its listings.
+	verdict *verdict.Verdict
 }
 
 // setCookie adds a cookie to the answer.
@@ -209,17 +211,14 @@ func (h Handler) onPort() Handler {
 // A response remembers whether any part of the answer has been written.
 type response struct {
 	http.ResponseWriter
-	ctx     context.Context // of the request
+	verdict *verdict.Verdict
 	started bool
 }
 
-// warningHeader has the codes of an answer's warnings, as in DICOMweb.
-const warningHeader = "Osteon-Warning"
-
-// warn adds the warnings to the header, unless that has left.
+// warn adds the verdict to the header, unless that has left.
 func (w *response) warn() {
-	if !w.started && cluster.WasUnheard(w.ctx) {
-		w.Header().Set(warningHeader, cluster.UnheardCode)
+	if !w.started {
+		w.verdict.Mark(w.Header())
 	}
 }
 

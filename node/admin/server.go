@@ -25,6 +25,7 @@ import (
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/share"
+	"osteon/dicomsvc/verdict"
 	"osteon/dicomsvc/workflow"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
@@ -49,6 +50,7 @@ import (
 // A Server serves the admin API of one node. It is safe for concurrent use.
 type Server struct {
 	guard    *access.Guard
+	standing func() verdict.Verdict
 	handlers handlers
 	routes   []Route
 	demo     bool
@@ -207,7 +209,7 @@ func New(cfg Config) *Server {
 	}
 	m.Handle(member.CallWarm, h.study.answerWarm)
 	m.Handle(member.CallRefusals, h.ae.answerRefusals)
-	return &Server{guard: cfg.Guard, handlers: h, demo: cfg.Demo, routes: confine(cfg.Guard, table(h))}
+	return &Server{guard: cfg.Guard, standing: cfg.Ring.Standing, handlers: h, demo: cfg.Demo, routes: confine(cfg.Guard, table(h))}
 }
 
 // Warm has a site keep hot copies of studies, as POST /v1/warm does.
@@ -215,7 +217,7 @@ func (s *Server) Warm(ctx context.Context, by catalog.Principal, req WarmRequest
 	if err := s.guard.Authorize(ctx, by, access.Retrieve); err != nil {
 		return nil, err
 	}
-	return s.handlers.study.warm(call{ctx: ctx, by: by}, req)
+	return s.handlers.study.warm(call{ctx: ctx, verdict: new(verdict.Verdict), by: by}, req)
 }
 
 // PatientStudies lists all studies of a patient, as GET /v1/patient/studies does.
@@ -223,7 +225,7 @@ func (s *Server) PatientStudies(ctx context.Context, by catalog.Principal, patie
 	if err := s.guard.Authorize(ctx, by, access.Erase); err != nil {
 		return nil, err
 	}
-	return s.handlers.removal.patientStudies(call{ctx: ctx, by: by, query: url.Values{"id": {patient}}})
+	return s.handlers.removal.patientStudies(call{ctx: ctx, verdict: new(verdict.Verdict), by: by, query: url.Values{"id": {patient}}})
 }
 
 // Safeguards reports the limits on deletion and the requests, as GET /v1/requests does.
@@ -231,7 +233,7 @@ func (s *Server) Safeguards(ctx context.Context, by catalog.Principal) (Safeguar
 	if err := s.guard.Authorize(ctx, by, access.Admin); err != nil {
 		return Safeguards{}, err
 	}
-	return s.handlers.removal.requests(call{ctx: ctx, by: by})
+	return s.handlers.removal.requests(call{ctx: ctx, verdict: new(verdict.Verdict), by: by})
 }
 
 // SocketCaller returns the principal of whoever opens the admin socket of a node.

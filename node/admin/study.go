@@ -39,7 +39,9 @@ func (h *studyAPI) show(c call) (health.StudyReport, error) {
 }
 
 func (h *studyAPI) verify(c call) (health.VerifyReport, error) {
-	return h.health.Verify(c.ctx, c.by, c.uid())
+	report, err := h.health.Verify(c.ctx, c.by, c.uid())
+	c.verdict.Add(report.Verdict)
+	return report, err
 }
 
 func (h *studyAPI) page(c call, p page) (uids []string, next string, err error) {

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -106,7 +107,7 @@ func (h *studyAPI) patientsByText(c call, f PatientFilter) (list PatientList, er
 		p := &list.Patients[i]
 		key := catalog.PatientKey{ID: p.ID, Issuer: p.Issuer}
 		q := catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{p.ID}}}, Patients: []catalog.PatientKey{key}}
-		for m, failed := range h.query.Search(access.Undisclosed(c.ctx), c.by, &q) {
+		for m, failed := range verdict.Aside(h.query.Search(access.Undisclosed(c.ctx), c.by, &q)) {
 			if err = failed; err == nil && m.PatientKey == key { // the study may describe a stranger under this ID
 				*p = curate.SummarizePatient(m)
 			}

@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -89,7 +90,7 @@ func (h *studyAPI) studiesToWarm(c call, req WarmRequest) (studies []string, err
 		return nil, err
 	}
 	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-	for m, err := range h.query.Search(c.ctx, c.by, q) {
+	for m, err := range verdict.Into(c.verdict, h.query.Search(c.ctx, c.by, q)) {
 		if err != nil {
 			return nil, err
 		}

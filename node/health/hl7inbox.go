@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/raft/catalog"
 )
@@ -48,7 +48,7 @@ func (rep *Reporter) inboxMetrics(counter, gauge func(name, help string, value f
 // inboxConcerns reports received HL7 messages that are stuck. A node that is behind cannot tell,
 // because its catalog still lists messages that the ring has applied.
 func (rep *Reporter) inboxConcerns(ctx context.Context) []Finding {
-	if rep.cfg.HL7Inbox == nil || rep.member.Lag() >= dicomsvc.StaleAfter {
+	if rep.cfg.HL7Inbox == nil || rep.member.Lag() >= cluster.StaleAfter {
 		return nil
 	}
 	wait, err := rep.hl7Wait(ctx)

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
@@ -198,12 +199,14 @@ type VerifyReport struct {
 	Bytes     int64    `json:"bytes"`
 	Good      int      `json:"good"`
 	Faults    []string `json:"faults"`
+	// Verdict says if the instances were only a part of the study. It travels in the HTTP header.
+	Verdict verdict.Verdict `json:"-"`
 }
 
 // Verify reads every served instance of a study from where it is and compares its digest.
 func (rep *Reporter) Verify(ctx context.Context, p catalog.Principal, uid string) (VerifyReport, error) {
 	r := VerifyReport{Study: uid, Faults: []string{}}
-	for in, err := range rep.cfg.Instances(ctx, p, query.Selection{StudyInstanceUIDs: []string{uid}, Original: true}) {
+	for in, err := range verdict.Into(&r.Verdict, rep.cfg.Instances(ctx, p, query.Selection{StudyInstanceUIDs: []string{uid}, Original: true})) {
 		if err != nil {
 			return r, err
 		}

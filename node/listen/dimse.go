@@ -33,7 +33,7 @@ func (s *Servers) scpConfig() scp.Config {
 		Archive: s.cfg.Archive, AETitle: s.cfg.DIMSE.AET, Issuer: s.cfg.Issuer, StrictCalled: s.cfg.StrictCalled,
 		AssociationsMax: s.cfg.DIMSE.AssociationsMax, PerAEMax: s.cfg.DIMSE.AssociationsPerAE,
 		PerHostMax: s.cfg.DIMSE.AssociationsPerHost, OperationsMax: s.cfg.DIMSE.OperationsMax, Refusals: s.refusals, Grace: DrainTimeout, Relational: s.cfg.DIMSE.Relational,
-		Names: s.cfg.Names, Behind: s.cfg.Behind, Proven: s.cfg.Registry.CheckCaller, User: s.cfg.Users.Verify,
+		Names: s.cfg.Names, Proven: s.cfg.Registry.CheckCaller, User: s.cfg.Users.Verify,
 		Peer: s.cfg.Registry.Peer, Promiscuous: s.cfg.Registry.Promiscuous(), Settled: s.cfg.Settled, LaxTitles: s.cfg.DIMSE.LaxTitles,
 		Password:    people.NewDevices(s.cfg.People).SignIn,
 		Destination: s.cfg.Registry.Addresses,

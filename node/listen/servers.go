@@ -77,8 +77,6 @@ type Config struct {
 	// Languages are the translations. Default: the built-in ones.
 	Languages *language.Catalog
 
-	// Behind returns for how long this node may have missed the ring's decisions.
-	Behind func() time.Duration
 	// Settled reports whether the catalog has caught up since the node started.
 	Settled func() bool
 	// SpareDescriptors closes idle connections to other nodes when file descriptors run short.

@@ -56,7 +56,7 @@ func (s *Servers) addHTTP3() {
 func (s *Servers) webServer() (*http.Server, error) {
 	web, err := dicomweb.New(dicomweb.Config{
 		Codecs: s.codecs,
-		Names:  s.cfg.Names, Behind: s.cfg.Behind, Archive: s.cfg.Archive, Issuer: s.cfg.Issuer, PublicRoot: s.cfg.HTTP.PublicRoot, Origins: s.cfg.HTTP.Origins, Identify: s.cfg.People.Authenticate,
+		Names:  s.cfg.Names, Archive: s.cfg.Archive, Issuer: s.cfg.Issuer, PublicRoot: s.cfg.HTTP.PublicRoot, Origins: s.cfg.HTTP.Origins, Identify: s.cfg.People.Authenticate,
 		Refusals: s.refusals, Now: s.cfg.Env.Now, Rand: s.cfg.Env.Rand, Log: s.cfg.Env.Log,
 	})
 	if err != nil {

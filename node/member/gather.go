@@ -3,13 +3,11 @@ package member
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
-	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -23,18 +21,14 @@ const (
 	silenceLooks = 4
 	// silenceKept is how long a node that stays silent is not asked again: gossip has called it down by then.
 	silenceKept = 3 * time.Second
-	// gatherHeldMax is for how long, since the leader was last heard, a retrieval waits for second copies: an election, and a partner's patience with the receiver.
-	gatherHeldMax = 5 * time.Second
-	// lackingMax is how long a retrieval waits for a slow node's answer about an unsealed study, and
-	// then for the instances that the answers name.
-	lackingMax, lackingLook = 5 * time.Second, 200 * time.Millisecond
 )
 
 // A Gatherer waits until the local catalog has the instances that other nodes have acknowledged.
 // It is safe for concurrent use.
 type Gatherer struct {
-	m      *Member
-	silent silences
+	m        *Member
+	silent   silences
+	contacts contacts
 }
 
 // Gather waits until the local catalog has every instance of a study that a live node had
@@ -42,61 +36,11 @@ type Gatherer struct {
 // ctx ends are left out. If hurried is set and the study is fully sealed, silent nodes are left out
 // at once. Gather reports whether every data node answered.
 func (g *Gatherer) Gather(ctx context.Context, study string, hurried bool) (all bool) {
-	if _, led := g.m.ring.Leader(); !led { // without a leader nothing is applied
-		return false
-	}
 	var rests func() bool
 	if hurried {
 		rests = func() bool { return g.rests(ctx, study) }
 	}
-	return g.awaitAnswered(ctx, Request{Applied: &study}, rests)
-}
-
-// GatherHeld waits until the local catalog has every instance of a study that a responsive node
-// holds, including second copies. It returns at once if the leader has been silent for too long.
-func (g *Gatherer) GatherHeld(ctx context.Context, study string) {
-	left := gatherHeldMax - g.m.ring.LastContact()
-	if left <= 0 || g.rests(ctx, study) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, left)
-	defer cancel()
-	g.awaitAnswered(ctx, Request{Held: study}, func() bool { return true })
-}
-
-// StaysBehind asks the live nodes what they know of a study. It waits until lacks is false for each
-// answer, and reports whether it gave up. It asks only if Gather was late, or if this node has been
-// behind for longer than GatherHeld waits. An empty study means any study: nobody can be asked
-// about that, so the node must catch up.
-//
-// A live node that does not answer in time counts as cut off, so that one full line does not stop
-// the reads of all sites. But this node stays behind if the study is unsealed and mayArriveAt says
-// so of such nodes.
-func (g *Gatherer) StaysBehind(ctx context.Context, study string, isLate bool, lacks func(answer []byte) bool, mayArriveAt func([]place.NodeID) bool) bool {
-	if study == "" {
-		return lasts(ctx, g.trails)
-	}
-	if !isLate && g.m.Lag() < gatherHeldMax {
-		return false
-	}
-	rests, patience := g.rests(ctx, study), lackingMax
-	if rests {
-		patience = cluster.CatchUpTimeout
-	}
-	mustHear := !rests && g.trails() // this node's own line is then the full one
-	var answers [][]byte
-	asking, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	var slow []place.NodeID
-	for node, err := range g.askLive(asking, Request{Sight: study}, func() bool { return rests }, func(answer []byte) { answers = append(answers, answer) }) {
-		if _, hasRefused := errors.AsType[*link.RemoteError](err); !hasRefused && g.m.topo.Live(node) {
-			slow = append(slow, node)
-		}
-	}
-	if !rests && asking.Err() != nil && (mustHear || len(slow) > 0 && mayArriveAt(slow)) {
-		return true
-	}
-	return lasts(ctx, func() bool { return slices.ContainsFunc(answers, lacks) })
+	return g.gather(ctx, study, rests)
 }
 
 // MayKnow reports whether another live node knows one of the instances, or has not answered before
@@ -107,7 +51,7 @@ func (g *Gatherer) MayKnow(ctx context.Context, uids []string) (knows bool) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	unheard := g.askLive(ctx, Request{Knows: uids}, func() bool { return true }, func(answer []byte) {
+	unheard := g.askLive(ctx, Request{Knows: uids}, func() bool { return true }, func(_ place.NodeID, answer []byte) {
 		if string(answer) != "false" {
 			knows = true
 			cancel() // the others need not answer
@@ -116,31 +60,12 @@ func (g *Gatherer) MayKnow(ctx context.Context, uids []string) (knows bool) {
 	return knows || len(unheard) > 0
 }
 
-// trails reports whether this node has been behind others for long. An island has no leader, and
-// does not trail.
-func (g *Gatherer) trails() bool {
-	_, led := g.m.ring.Leader()
-	return led && g.m.Lag() >= gatherHeldMax && g.m.cat.Applied() < g.m.lag.elsewhere.Load()
-}
-
-// lasts reports whether a condition holds for all of lackingMax.
-func lasts(ctx context.Context, holds func() bool) bool {
-	waiting, cancel := context.WithTimeout(ctx, lackingMax)
-	defer cancel()
-	for holds() {
-		if load.Pause(waiting, lackingLook) != nil {
-			return true
-		}
-	}
-	return false
-}
-
 // Spread waits until every data node has applied all that the local catalog has now. It reports
 // false if ctx ends first. The nodes answer once they have no pending instance of the study.
 func (g *Gatherer) Spread(ctx context.Context, study string) bool {
 	wanted := g.m.cat.Applied()
 	for range cluster.Ticks(ctx, silenceLook) {
-		behind := g.otherDataNodes()
+		behind := len(g.others())
 		g.AskLive(ctx, Request{Applied: &study}, func(answer []byte) {
 			var index uint64
 			if json.Unmarshal(answer, &index) == nil && index >= wanted {
@@ -154,13 +79,9 @@ func (g *Gatherer) Spread(ctx context.Context, study string) bool {
 	return false
 }
 
-func (g *Gatherer) otherDataNodes() (n int) {
-	for _, m := range g.m.topo.Placed() {
-		if m.ID != g.m.id.Node && g.takesStores(m) {
-			n++
-		}
-	}
-	return n
+// others returns the other nodes that may hold images that the catalog does not list yet.
+func (g *Gatherer) others() []place.Node {
+	return slices.DeleteFunc(slices.Clone(g.m.topo.Placed()), func(n place.Node) bool { return n.ID == g.m.id.Node || !g.takesStores(n) })
 }
 
 // takesStores reports whether a node may hold images that the catalog does not list yet.
@@ -184,12 +105,15 @@ func (g *Gatherer) rests(ctx context.Context, study string) (isKnown bool) {
 	return isKnown
 }
 
-// awaitAnswered is askLive for a question that is answered by an index of the log, and waits until the highest is applied here. It reports whether every
-// node that holds data has answered.
-func (g *Gatherer) awaitAnswered(ctx context.Context, question Request, hurried func() bool) (all bool) {
+// gather asks the nodes at which log index the catalog has what they have received of a study, and
+// waits until the highest is applied here. It reports whether every data node answered.
+func (g *Gatherer) gather(ctx context.Context, study string, hurried func() bool) (all bool) {
+	if _, led := g.m.ring.Leader(); !led { // without a leader nothing is applied
+		return false
+	}
 	var last uint64
-	unheard := g.otherDataNodes()
-	g.askLive(ctx, question, hurried, func(answer []byte) {
+	unheard := len(g.others())
+	g.askLive(ctx, Request{Applied: &study}, hurried, func(_ place.NodeID, answer []byte) {
 		var index uint64
 		if json.Unmarshal(answer, &index) == nil {
 			last = max(last, index)
@@ -203,13 +127,13 @@ func (g *Gatherer) awaitAnswered(ctx context.Context, question Request, hurried 
 // AskLive sends a request to all other live data nodes at once, and calls take with one answer at
 // a time. It leaves out nodes that do not answer before ctx ends or do not know the request.
 func (g *Gatherer) AskLive(ctx context.Context, question Request, take func(answer []byte)) {
-	g.askLive(ctx, question, nil, take)
+	g.askLive(ctx, question, nil, func(_ place.NodeID, answer []byte) { take(answer) })
 }
 
 // askLive asks all other nodes that are up and hold data at once, and hands take one answer after the other. Who does not answer before ctx ends, or is of
 // an older release that does not know the question, is left out; so is who is silent, if hurried says so then. hurried may be nil.
 // It returns why it has left out each such node.
-func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func() bool, take func(answer []byte)) (unheard map[place.NodeID]error) {
+func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func() bool, take func(from place.NodeID, answer []byte)) (unheard map[place.NodeID]error) {
 	request, err := json.Marshal(question)
 	if err != nil {
 		return nil
@@ -217,8 +141,8 @@ func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func()
 	unheard = map[place.NodeID]error{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, m := range g.m.topo.Placed() {
-		if m.ID == g.m.id.Node || !m.Live || !g.takesStores(m) {
+	for _, m := range g.others() {
+		if !m.Live {
 			continue
 		}
 		asked.Go(func() { // ends with ctx at the latest
@@ -229,7 +153,7 @@ func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func()
 				unheard[m.ID] = err
 				return
 			}
-			take(answer)
+			take(m.ID, answer)
 		})
 	}
 	asked.Wait()

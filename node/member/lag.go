@@ -63,12 +63,15 @@ func (m *Member) lookLag() {
 	m.lag.look(m.env.Now(), m.cat.Applied(), max(m.ring.CommitIndex(), m.lag.elsewhere.Load()), m.ring.LastContact())
 }
 
-// lagLoop keeps the lag up to date.
+// lagLoop keeps the lag and the times of contact up to date.
 func (m *Member) lagLoop(ctx context.Context) {
 	look := time.NewTicker(lagLook)
 	defer look.Stop()
 	for {
 		m.lookLag()
+		if err := m.gatherer.contacts.note(m.Local(), m.gatherer.others(), m.env.Now()); err != nil {
+			m.env.Log.Warn("time of contact not saved", "err", err)
+		}
 		select {
 		case <-ctx.Done():
 			return

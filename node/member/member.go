@@ -71,6 +71,8 @@ type settings struct {
 	Dir     string
 	Link    config.LinkConfig
 	Catalog config.CatalogConfig
+	// AckSingle is set if an image may have one holder only.
+	AckSingle bool
 }
 
 // newMember returns a member with nothing opened yet.
@@ -78,7 +80,7 @@ func newMember(cfg config.Config, env config.Env) *Member {
 	clocks := Clocks{clock: clock.New(env.Now), saving: make(chan struct{}, 1)}
 	env.Now = clocks.clock.Now
 	m := &Member{
-		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog}, env: env, clocks: clocks,
+		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog, AckSingle: cfg.Ack.Single}, env: env, clocks: clocks,
 		jobs:            cluster.NewJobs(cfg.Dir+cfg.Link.Advertise, env.Now, env.Log),
 		root:            rootkey.New(cfg.RootKey, env),
 		livenessChanged: make(chan struct{}, 1), refused: make(chan error, 1),

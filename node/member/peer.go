@@ -58,10 +58,10 @@ type Request struct {
 	Trust bool `json:"trust,omitempty"`
 	// Applied asks for the log index at which the catalog has what the node acknowledged of this study, of any when it is empty.
 	Applied *string `json:"applied,omitempty"`
-	// Held asks the same for all that the node has of this study and the sender has not, second copies too.
-	Held string `json:"held,omitempty"`
 	// Sight asks what the node knows of this study now; the answer is a backlog.Sight.
 	Sight string `json:"sight,omitempty"`
+	// SightAfter is the log index that the sender of Sight has applied.
+	SightAfter uint64 `json:"sight_after,omitempty"`
 	// Knows asks whether the node knows one of these SOP Instance UIDs; the answer is a bool.
 	Knows []string `json:"knows,omitempty"`
 	// Repair asks for its dicomsvc.RepairStatus.
@@ -202,7 +202,6 @@ type Call int
 const (
 	callNone Call = iota
 	CallApplied
-	CallHeld
 	CallRefusals
 	CallRepair
 	CallWarm
@@ -226,8 +225,6 @@ func (r Request) call() Call {
 	switch {
 	case r.Applied != nil:
 		return CallApplied
-	case r.Held != "":
-		return CallHeld
 	case r.Sight != "":
 		return CallSight
 	case len(r.Knows) > 0:

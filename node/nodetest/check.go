@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
@@ -382,7 +383,7 @@ func (w *Workload) checkReads(ctx context.Context, at *Node) {
 	w.mu.Unlock()
 	for _, study := range slices.Sorted(maps.Keys(studies)) {
 		found := map[string]int{}
-		for in, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}, Original: true}) {
+		for in, err := range verdict.Aside(n.Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}, Original: true})) {
 			if err != nil {
 				w.fault("instances of %s at %s: %v", study, at.Name, err)
 				break
@@ -401,7 +402,7 @@ func (w *Workload) checkReads(ctx context.Context, at *Node) {
 func (w *Workload) checkQuery(ctx context.Context, at *Node, study string, found map[string]int) {
 	q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
 	matched := map[string]int{}
-	for m, err := range at.Node().Archive().Search(ctx, storePrincipal, q) {
+	for m, err := range verdict.Aside(at.Node().Archive().Search(ctx, storePrincipal, q)) {
 		if err != nil {
 			w.fault("query of %s at %s: %v", study, at.Name, err)
 			return

@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -115,7 +116,7 @@ func (w *Workload) checkRemoved(ctx context.Context, at *Node) {
 	w.mu.Unlock()
 	for _, r := range all {
 		shown := 0
-		for _, err := range at.Node().Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{r.study}}) {
+		for _, err := range verdict.Aside(at.Node().Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{r.study}})) {
 			if err != nil {
 				w.fault("instances of %s at %s: %v", r.study, at.Name, err)
 				break

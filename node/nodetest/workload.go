@@ -15,6 +15,8 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
+	"osteon/erasure/place"
 	"osteon/node"
 	"osteon/raft/catalog"
 )
@@ -32,6 +34,7 @@ type Workload struct {
 	rng       *rand.Rand
 	attempted map[catalog.VersionID]*object
 	acked     map[catalog.VersionID]bool
+	ackedAt   map[catalog.VersionID][]place.SiteID
 	order     []*object                    // of attempted, by first attempt
 	served    map[string]catalog.VersionID // by SOP Instance UID, as an applied catalog showed it first
 	sealed    map[catalog.VersionID]bool   // an applied catalog showed it in a pack
@@ -44,7 +47,7 @@ type Workload struct {
 func NewWorkload(r *Ring, seed uint64, seals bool) *Workload {
 	return &Workload{
 		ring: r, history: history{began: time.Now()}, seals: seals, rng: rand.New(rand.NewPCG(seed, 0x776f726b)),
-		attempted: map[catalog.VersionID]*object{}, acked: map[catalog.VersionID]bool{},
+		attempted: map[catalog.VersionID]*object{}, acked: map[catalog.VersionID]bool{}, ackedAt: map[catalog.VersionID][]place.SiteID{},
 		served: map[string]catalog.VersionID{}, sealed: map[catalog.VersionID]bool{},
 	}
 }
@@ -101,9 +104,13 @@ func (w *Workload) step() {
 		}
 	case roll < 71:
 		w.race()
-	case roll < 85:
+	case roll < 80:
 		if o := w.earlier(); o != nil {
 			w.retrieve(n, o)
+		}
+	case roll < 85:
+		if o := w.earlier(); o != nil {
+			w.retrieveStudy(n, o)
 		}
 	case roll < 92:
 		w.look(n)
@@ -261,6 +268,7 @@ func (w *Workload) put(at *Node, o *object) bool {
 	}
 	w.mu.Lock()
 	w.acked[o.version] = true
+	w.ackedAt[o.version] = append(w.ackedAt[o.version], n.Member().Self().Site)
 	w.mu.Unlock()
 	if w.draw(3) == 0 {
 		w.findAtHolder(at, generation, o)
@@ -283,7 +291,7 @@ func (w *Workload) findAtHolder(at *Node, generation int, o *object) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	found := 0
-	for _, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+	for _, err := range verdict.Aside(n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}})) {
 		if err != nil {
 			found = -1
 			break
@@ -308,7 +316,7 @@ func (w *Workload) retrieve(at *Node, o *object) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	result := "not found"
-	for in, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}, Original: true}) {
+	for in, err := range verdict.Aside(n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}, Original: true})) {
 		if err != nil {
 			result = err.Error()
 			break

@@ -153,7 +153,7 @@ func getStudy(ctx context.Context, n *devNode, uid string, samples []Sample) (to
 		return total, err
 	case differ != nil:
 		return total, differ
-	case response.Status != dimse.StatusSuccess || len(want) > 0:
+	case !dimse.IsSuccess(response.Status) || len(want) > 0: // a study that was open at a lost site ends as a part
 		return total, fmt.Errorf("C-GET ended with %04XH %s, %d instances missing", response.Status, response.ErrorComment, len(want))
 	}
 	return total, client.Release(ctx)

@@ -87,6 +87,7 @@ func (r *devRing) demo(ctx context.Context, files sampleSet) (DemoResult, error)
 	if result.LostSite == "" {
 		return result, nil
 	}
+	r.say("   The studies that site %s has just received end with a warning, because a scanner there could have added to them.", result.LostSite)
 	r.say("5. Restart site %s.", result.LostSite)
 	return result, r.bringBack(ctx, result.LostSite)
 }

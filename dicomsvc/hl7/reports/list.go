@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -96,7 +97,7 @@ func List(ctx context.Context, r *catalog.Reader, study string) ([]Version, erro
 func listAs(ctx context.Context, r Searcher, who catalog.Principal, study string) ([]Version, error) {
 	var series []*catalog.Match
 	query := &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{key(dicom.StudyInstanceUID, study), key(dicom.Modality, "SR", "DOC")}}
-	for m, err := range r.Search(ctx, who, query) {
+	for m, err := range verdict.Aside(r.Search(ctx, who, query)) {
 		if err != nil {
 			return nil, err
 		}
@@ -107,7 +108,7 @@ func listAs(ctx context.Context, r Searcher, who catalog.Principal, study string
 	var list []Version
 	for _, s := range series {
 		query := &catalog.Query{Level: catalog.LevelImage, Keys: []catalog.Key{key(dicom.StudyInstanceUID, study), key(dicom.SeriesInstanceUID, s.SeriesInstanceUID)}}
-		for m, err := range r.Search(ctx, who, query) {
+		for m, err := range verdict.Aside(r.Search(ctx, who, query)) {
 			if err != nil {
 				return nil, err
 			}

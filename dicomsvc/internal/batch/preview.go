@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -101,7 +102,7 @@ func (s *Service) addSeries(ctx context.Context, p catalog.Principal, out *Previ
 		return err
 	}
 	q := &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
-	for m, err := range queries.Search(access.Undisclosed(ctx), p, q) {
+	for m, err := range verdict.Aside(queries.Search(access.Undisclosed(ctx), p, q)) {
 		if err != nil {
 			return err
 		}
@@ -116,7 +117,7 @@ func (s *Service) addSeries(ctx context.Context, p catalog.Principal, out *Previ
 		rest := one
 		rest.Leaves, rest.Instances = false, 0
 		keys := append(slices.Clone(q.Keys), catalog.Key{Tag: dicom.SeriesInstanceUID, VR: dicom.UI, Values: []string{one.UID}})
-		for m, err := range queries.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelImage, Keys: keys}) {
+		for m, err := range verdict.Aside(queries.Search(access.Undisclosed(ctx), p, &catalog.Query{Level: catalog.LevelImage, Keys: keys})) {
 			if err != nil {
 				return err
 			} else if slices.Contains(withheld, m.SOPInstanceUID) {

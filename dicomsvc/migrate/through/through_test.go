@@ -23,6 +23,7 @@ import (
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/migrate/through"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
 )
@@ -163,11 +164,11 @@ func TestReadThrough(t *testing.T) {
 				t.Errorf("%+v: status %d, count %d, warned %v: %.200s", c, w.Code, n, warned, w.Body)
 			}
 		}
-		var last error
-		for _, last = range a.Queries().Instances(ctx, reader, query.Selection{StudyInstanceUIDs: []string{"2.25.4"}}) {
-		}
-		if !errors.Is(last, query.ErrIncomplete) {
-			t.Errorf("a partial study ended with %v", last)
+		for _, first := range a.Queries().Instances(ctx, reader, query.Selection{StudyInstanceUIDs: []string{"2.25.4"}}) {
+			if first != (verdict.Verdict{Uncopied: true}) {
+				t.Errorf("a partial study began with %v", first)
+			}
+			break
 		}
 	})
 }

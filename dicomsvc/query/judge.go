@@ -1,0 +1,274 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/missing"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
+	"osteon/raft/catalog"
+)
+
+// This file decides whether an answer about a study is whole (design P16).
+
+// These errors end a listing that is a part, and has nothing in it.
+var (
+	errAllInDoubt  = fmt.Errorf("%w: nodes that may hold these images do not answer; try again later", status.ErrUnavailable)
+	errAllUncopied = fmt.Errorf("%w: the old archive did not send the study; try again, or see osteon migrate status", status.ErrUnavailable)
+)
+
+// refusalOf returns the error for a listing without items, or nil if there really are none.
+func refusalOf(v verdict.Verdict) error {
+	switch {
+	case v.Uncopied:
+		return errAllUncopied
+	case v.InDoubt:
+		return errAllInDoubt
+	}
+	return nil
+}
+
+// Judge returns the verdict on a study, for a worker that lists its instances as the system. It
+// first waits for the images that other nodes have acknowledged. It checks no permission.
+func (s *Service) Judge(ctx context.Context, study string) (verdict.Verdict, error) {
+	v := s.cfg.Ring.Standing()
+	found, err := s.judge(ctx, nil, []string{study})
+	v.Add(found)
+	if e := s.finder.elsewhere.Load(); e != nil && err == nil {
+		if v.Uncopied, err = (*e).Any(ctx); v.Uncopied && err == nil {
+			var absent *catalog.Match
+			absent, err = absentStudy(ctx, *e, s.cfg.Catalog.Reader, study)
+			v.Uncopied = absent != nil
+		}
+	}
+	return v, err
+}
+
+// judge asks the other nodes about some studies, and returns the verdict on them all. A study
+// outside the view counts as unknown, so that the verdict tells nothing about it.
+func (s *Service) judge(ctx context.Context, view *scope, studies []string) (v verdict.Verdict, err error) {
+	hearings := s.hear(ctx, studies)
+	if ctx.Err() != nil {
+		return v, context.Cause(ctx)
+	}
+	for i, study := range studies {
+		isCovered, err := view.study(ctx, study)
+		one := verdictOn(hearings[i])
+		one.InDoubt = one.InDoubt || len(hearings[i].Unheard) > 0
+		if isCovered && err == nil {
+			one, err = s.judgeHeard(ctx, study, hearings[i])
+		}
+		if err != nil {
+			return v, err
+		}
+		one.Missing += v.Missing
+		v.Add(one)
+	}
+	return v, nil
+}
+
+func (s *Service) hear(ctx context.Context, studies []string) []cluster.Hearing {
+	if len(studies) == 1 {
+		return []cluster.Hearing{s.cfg.Ring.Hear(ctx, studies[0], s.isRecent(ctx, studies[0]))}
+	}
+	hearings := make([]cluster.Hearing, len(studies))
+	var asking errgroup.Group
+	asking.SetLimit(heardAtOnce)
+	for i, study := range studies {
+		asking.Go(func() error {
+			hearings[i] = s.cfg.Ring.Hear(ctx, study, s.isRecent(ctx, study))
+			return nil
+		})
+	}
+	_ = asking.Wait() // no task fails
+	return hearings
+}
+
+// isRecent reports whether a study is unknown here, or has got an image lately.
+func (s *Service) isRecent(ctx context.Context, study string) bool {
+	known, err := s.cfg.Catalog.Study(ctx, study)
+	return err != nil || known.Unsealed > 0 || s.cfg.Now().Sub(known.Last) < openFor
+}
+
+// verdictOn returns what a hearing says for certain.
+func verdictOn(h cluster.Hearing) verdict.Verdict {
+	v := verdict.Verdict{InDoubt: h.Lacks}
+	if h.Trails {
+		v.Behind = time.Second
+	}
+	return v
+}
+
+func (s *Service) judgeHeard(ctx context.Context, study string, h cluster.Hearing) (v verdict.Verdict, err error) {
+	v = verdictOn(h)
+	if v.Resent, err = s.isResent(ctx, study); err != nil {
+		return v, err
+	}
+	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
+	if err != nil {
+		return v, err
+	}
+	defer done()
+	if len(h.Unheard) > 0 && !v.InDoubt {
+		if v.InDoubt, err = wasOpen(ctx, r, study, h); err != nil {
+			return v, err
+		}
+	}
+	v.Missing, err = missing.Count(ctx, r, study)
+	return v, err
+}
+
+// wasOpen reports whether a study may have grown at the sites that were not heard. That holds if it
+// got an image there within openFor before contact ended, and no performed step has closed it.
+// Sealing does not close a study, because scanners pause between series. A study that this node
+// does not know may have begun there.
+func wasOpen(ctx context.Context, r *catalog.Reader, study string, h cluster.Hearing) (bool, error) {
+	sources, err := catalog.SourcesOf(ctx, r, study)
+	if err != nil {
+		return false, err
+	}
+	isKnown := false
+	for _, source := range sources {
+		for l, err := range r.Versions(ctx, source, "") {
+			if err != nil {
+				return false, err
+			}
+			isKnown = true
+			if ended, isThere := h.Unheard[l.Instance.ReceivedBy]; isThere && l.Instance.ReceivedAt.After(ended.Add(-openFor)) {
+				isClosed, err := missing.IsClosed(ctx, r, study)
+				return !isClosed, err
+			}
+		}
+	}
+	if isKnown {
+		return false, nil
+	}
+	isErased, err := r.Erased(ctx, study)
+	return !isErased, err
+}
+
+// isResent reports whether a later version of an instance of a study waits for a curator. Only the
+// catalog can tell, so a version that still waits in this node's backlog gets a moment to reach it.
+func (s *Service) isResent(ctx context.Context, study string) (bool, error) {
+	isComing, err := s.isVersionComing(ctx, study)
+	if isComing && err == nil && s.cfg.Ring.Standing().IsPlain() {
+		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
+		s.finder.backlog.Applied(soon, study)
+		cancel()
+		isComing, err = s.isVersionComing(ctx, study)
+	}
+	if isComing || err != nil {
+		return isComing, err
+	}
+	waits, _, err := catalog.Resent(ctx, s.cfg.Catalog, study)
+	return waits, err
+}
+
+// isVersionComing reports whether the backlog has a further version of an instance of a study.
+func (s *Service) isVersionComing(ctx context.Context, study string) (bool, error) {
+	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	if r == s.cfg.Catalog.Reader {
+		return false, nil
+	}
+	with, err := r.Study(ctx, study)
+	if with.Versions == with.Instances || err != nil {
+		return false, unlessGone(err)
+	}
+	applied, err := s.cfg.Catalog.Study(ctx, study)
+	return with.Versions-with.Instances > applied.Versions-applied.Instances, unlessGone(err)
+}
+
+// isAnyResent is isResent for some instances.
+func (s *Service) isAnyResent(ctx context.Context, instances []*retrieve.Instance) (bool, error) {
+	for _, in := range instances {
+		has, err := s.hasFurtherVersion(ctx, in)
+		if has && err == nil {
+			has, err = s.isResent(ctx, in.ShownIn())
+		}
+		if has || err != nil {
+			return has, err
+		}
+	}
+	return false, nil
+}
+
+// hasFurtherVersion reports whether an instance has a second version that may be waiting.
+func (s *Service) hasFurtherVersion(ctx context.Context, in *retrieve.Instance) (bool, error) {
+	uid := in.Located().Instance.SOPInstanceUID
+	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.Subject{Instances: []string{uid}})
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	if r == s.cfg.Catalog.Reader { // the usual case needs no lookup
+		if waits, _, err := catalog.Resent(ctx, s.cfg.Catalog, in.ShownIn()); !waits || err != nil {
+			return false, err
+		}
+	}
+	versions, err := r.Locate(ctx, uid)
+	return len(versions) > 1, unlessGone(err)
+}
+
+// judgeSelection waits until this node can list all that sel names, or knows that it cannot. If sel
+// names whole patients, it leaves out their studies that may be another person's.
+func (s *Service) judgeSelection(ctx context.Context, p catalog.Principal, view *scope, sel *Selection) (v verdict.Verdict, err error) {
+	if len(sel.StudyInstanceUIDs) > 0 {
+		return s.judge(ctx, view, sel.StudyInstanceUIDs)
+	}
+	// Only the catalog can say which studies are meant.
+	h := s.cfg.Ring.Hear(ctx, "", true)
+	v = verdictOn(h)
+	v.InDoubt = h.Trails
+	var studies []string
+	if len(sel.PatientIDs)+len(sel.SeriesInstanceUIDs) > 0 {
+		studies, err = s.finder.studiesOf(ctx, p, *sel)
+	}
+	if len(studies) == 0 && len(sel.PatientIDs) == 0 {
+		v.InDoubt = v.InDoubt || len(h.Unheard) > 0
+	}
+	if err == nil {
+		studies, err = s.meantAmong(ctx, view, sel, studies)
+	}
+	if err != nil {
+		return v, err
+	}
+	found, err := s.judge(ctx, view, studies)
+	v.Add(found)
+	v.LeftOut = len(sel.leftOut)
+	return v, err
+}
+
+// meantAmong returns the studies that the caller gets, and notes those in question in sel.
+func (s *Service) meantAmong(ctx context.Context, view *scope, sel *Selection, studies []string) (meant []string, _ error) {
+	cautions := s.Cautions(catalog.Principal{Kind: catalog.PrincipalSystem}, access.Retrieve)
+	isWholePatient := len(sel.SeriesInstanceUIDs)+len(sel.SOPInstanceUIDs) == 0
+	sel.leftOut = map[string]bool{}
+	for _, study := range studies {
+		isCovered, err := view.study(ctx, study)
+		isDoubted := false
+		if isCovered && isWholePatient && err == nil {
+			isDoubted, err = cautions.Doubted(ctx, study)
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case isDoubted:
+			sel.leftOut[study] = true
+		case isCovered:
+			meant = append(meant, study)
+		}
+	}
+	return meant, nil
+}
