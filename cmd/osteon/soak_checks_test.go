@@ -186,7 +186,7 @@ func (s *soak) checkArchive() {
 				if !study.deleted.Load() {
 					continue
 				}
-				if matches, err := s.search(s.day, n, "StudyInstanceUID="+study.uid()); err != nil || len(matches) > 0 {
+				if matches, _, err := s.search(s.day, n, "StudyInstanceUID="+study.uid()); err != nil || len(matches) > 0 {
 					s.fail("a deleted study is back", "study %d at %s: %v", study.number, n.ID, err)
 				}
 			}

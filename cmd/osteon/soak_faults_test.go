@@ -41,7 +41,7 @@ const (
 	soakNoRoom                       // stores, messages and other requests that write
 	soakIsland                       // retrievals and deletions
 	soakOldArchive                   // reads of studies that are not copied yet
-	soakNarrow                       // reads that are slow, or that say that the catalog lags
+	soakNarrow                       // reads that are slow
 )
 
 // A soakKind is a kind of fault.
@@ -367,17 +367,31 @@ func (h *soakHistory) hits(n *testNode, since time.Time, effects ...soakEffect) 
 	return h.has(since, func(f *soakFault) bool { return slices.Contains(effects, f.effect) && slices.Contains(f.hit, n) })
 }
 
-// lags reports whether a narrow line explains a slow or refused read, or a study that a search
-// lacks. It never explains a part of a study that passes for the whole.
-func (h *soakHistory) lags(n *testNode, since time.Time, err error) bool {
-	if errors.Is(err, context.DeadlineExceeded) {
-		return h.hits(n, since, soakNarrow)
-	}
-	return err != nil && h.hasNarrowLine(since) && (errors.Is(err, errUnlisted) || strings.Contains(err.Error(), "the catalog lags"))
-}
+// soakHandOver is how long after a fault a site may still hand over its images.
+const soakHandOver = 5 * time.Minute
 
-func (h *soakHistory) hasNarrowLine(since time.Time) bool {
-	return h.has(since, func(f *soakFault) bool { return f.effect == soakNarrow })
+// explains reports whether a fault explains how a read of a study ended. No fault explains a
+// success that lacks images, beyond the stated limit.
+func (h *soakHistory) explains(n *testNode, study *soakStudy, since time.Time, err error) bool {
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return h.hits(n, since, soakNarrow)
+	case errors.Is(err, errStaleList):
+		return h.has(since, func(f *soakFault) bool { return f.effect == soakNarrow })
+	case errors.Is(err, errUnlisted): // a search cannot know what waits behind a narrow line
+		return h.has(since, func(f *soakFault) bool {
+			if f.effect != soakNarrow || n.Site == f.hit[0].Site {
+				return false
+			}
+			_, isThere := study.sites.Load(f.hit[0].Site)
+			return isThere
+		})
+	case errors.Is(err, errPart) && strings.Contains(err.Error(), "announced images"): // a store broke off
+		return h.hasAny(since.Add(-time.Minute))
+	case errors.Is(err, errPart) || errors.Is(err, errBothSides):
+		return h.has(since.Add(-soakHandOver), func(f *soakFault) bool { return len(f.hit) > 1 })
+	}
+	return false
 }
 
 // isDown reports whether a query may fail at a node.

@@ -123,6 +123,7 @@ func (s *soak) scanner(home *testNode, issuer string, rng *rand.Rand) {
 				n = s.next(n)
 				continue
 			}
+			study.sites.Store(n.Site, true)
 			study.acked.Add(1)
 			s.acked.Add(1)
 			i, due = i+1, due.Add(soakPace)
@@ -298,7 +299,7 @@ func (s *soak) bulkReader(rng *rand.Rand) {
 		}
 		n, began := s.nodes[rng.IntN(len(s.nodes))], time.Now()
 		err := s.getSeries(n, study)
-		s.judge("bulk read", n, began, s.history.isolates(n, began) || s.history.lags(n, began, err), err)
+		s.judge("bulk read", n, began, s.history.isolates(n, began) || s.history.explains(n, study, began, err), err)
 	}
 }
 
@@ -330,7 +331,9 @@ func (s *soak) getSeries(n *testNode, study *soakStudy) error {
 	if err := errors.Join(wrong, err); err != nil {
 		return err
 	}
-	if response.Status != dimse.StatusSuccess {
+	if response.Status == dimse.StatusCoerced && len(response.FailedInstances) == 0 {
+		return fmt.Errorf("%w: C-GET of study %d: %s", errPart, study.number, response.ErrorComment)
+	} else if response.Status != dimse.StatusSuccess {
 		return fmt.Errorf("C-GET of study %d ended with %04XH %q", study.number, response.Status, response.ErrorComment)
 	}
 	return errors.Join(reading.complete(), client.Release(ctx))

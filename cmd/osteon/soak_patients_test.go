@@ -59,6 +59,7 @@ type soakStudy struct {
 	careless, emergency, old, doomed bool
 
 	acked            atomic.Int64 // the first images
+	sites            sync.Map     // that have acknowledged one
 	merged, reported atomic.Bool  // a node has acknowledged the message
 	deleted          atomic.Bool
 	mayBeDeleted     bool // an attempt has failed, and may have had an effect
@@ -121,6 +122,21 @@ func (s *soakStudy) image(i int) instance {
 // errHarm marks an answer that no fault excuses.
 var errHarm = errors.New("harm")
 
+// errPart marks an answer that has ended as a part, or a refusal because nodes did not answer.
+var errPart = errors.New("a part")
+
+// errBothSides marks a success that lacks images of a study that a scanner has continued at another
+// site. Only a cut explains that, because it is the stated limit of P16.
+var errBothSides = errors.New("a study on both sides")
+
+func (s *soakStudy) isOnSeveralSites() bool {
+	n := 0
+	for range s.sites.Range {
+		n++
+	}
+	return n > 1
+}
+
 // checkPatient wants a description to be that of the person whom the study shows. With final, it
 // also wants the effect of every acknowledged message.
 func (s *soakStudy) checkPatient(id, name, birth string, final bool) error {
@@ -157,12 +173,13 @@ var soakCorrected = []dicom.Tag{
 type soakReading struct {
 	*soakStudy
 	final  bool
+	due    int // images that were acknowledged before the request
 	got    map[int]bool
 	report bool
 }
 
 func (s *soakStudy) reading(final bool) *soakReading {
-	return &soakReading{soakStudy: s, final: final, got: map[int]bool{}}
+	return &soakReading{soakStudy: s, final: final, due: int(s.acked.Load()), got: map[int]bool{}}
 }
 
 func (r *soakReading) take(data []byte) error {
@@ -199,9 +216,13 @@ func (r *soakReading) take(data []byte) error {
 
 // complete judges an answer that the node has called whole.
 func (r *soakReading) complete() error {
-	for i := range int(r.acked.Load()) {
+	for i := range r.due {
 		if !r.got[i] {
-			return fmt.Errorf("%w: lost image: study %d has %d of %d images, and lacks image %d", errHarm, r.number, len(r.got), r.acked.Load(), i)
+			cause := errHarm
+			if r.isOnSeveralSites() && !r.final {
+				cause = errBothSides
+			}
+			return fmt.Errorf("%w: lost image: study %d has %d of %d images, and lacks image %d", cause, r.number, len(r.got), r.due, i)
 		}
 	}
 	if r.final && r.reported.Load() && !r.report && !r.person.mixedUp.Load() {
@@ -277,6 +298,17 @@ func (ps *soakPatients) newStudy(issuer string) *soakStudy {
 		s.emergency, s.sentID, s.sentName = true, fmt.Sprint("T", s.number), soakAlias
 	case kind < 10:
 		s.doomed = true
+	}
+	return s
+}
+
+// underWay returns a study that a scanner is sending or has just sent, or nil.
+func (ps *soakPatients) underWay() *soakStudy {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	s := ps.studies[len(ps.studies)-1-ps.rng.IntN(min(len(ps.studies), 12))]
+	if s.old || s.doomed || s.acked.Load() == 0 {
+		return nil
 	}
 	return s
 }

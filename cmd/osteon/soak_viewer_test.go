@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/verdict"
 )
 
 // viewer looks up a patient, and opens one of her studies. Some are still in the old archive.
@@ -29,19 +30,26 @@ func (s *soak) viewer(rng *rand.Rand) {
 				study, kind = old[rng.IntN(len(old))], "view of an old study"
 			}
 		}
+		isNew := rng.IntN(3) == 0
+		if isNew {
+			study, kind = s.patients.underWay(), "view of a new study"
+		}
 		if study == nil {
 			continue
 		}
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(s.ctx, 2*soakPatience)
-		err := s.listStudies(ctx, n, study, false)
+		var err error
+		if !isNew { // lists need not have it yet
+			err = s.listStudies(ctx, n, study, false)
+		}
 		excused := s.history.isDown(n, began) // an island answers queries (P7)
 		if err == nil {
 			err = s.readStudy(ctx, n, study, false)
 			excused = s.history.isolates(n, began) || study.old && s.history.troubles(n, began) // the node may have to store it
 		}
 		cancel()
-		s.judge(kind, n, began, excused || s.history.lags(n, began, err) || study.old && s.history.lacksOldArchive(began), err)
+		s.judge(kind, n, began, excused || s.history.explains(n, study, began, err) || study.old && s.history.lacksOldArchive(began), err)
 	}
 }
 
@@ -55,20 +63,29 @@ func (s *soak) hasListedOldArchive(n *testNode) bool {
 }
 
 func (s *soak) readStudy(ctx context.Context, n *testNode, study *soakStudy, final bool) error {
+	reading := study.reading(final)
 	response, err := s.ask(ctx, n, "/studies/"+study.uid(), `multipart/related; type="application/dicom"; transfer-syntax=*`)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
 	_, parameters, err := mime.ParseMediaType(response.Header.Get("Content-Type"))
-	if err != nil || response.StatusCode != http.StatusOK {
+	isPart := response.StatusCode == http.StatusPartialContent
+	if err != nil || response.StatusCode != http.StatusOK && !isPart {
 		text, _ := io.ReadAll(io.LimitReader(response.Body, 300))
-		return fmt.Errorf("WADO-RS of study %d: %s %q %q", study.number, response.Status, response.Header.Get("Warning"), text)
+		err = fmt.Errorf("WADO-RS of study %d: %s %q %q", study.number, response.Status, response.Header.Get("Warning"), text)
+		if verdict.OfHeader(response.Header).InDoubt {
+			return errors.Join(errPart, err)
+		} else if response.StatusCode == http.StatusNotFound && !study.old {
+			return errors.Join(errHarm, err)
+		}
+		return err
 	}
-	reading := study.reading(final)
 	for parts := multipart.NewReader(response.Body, parameters["boundary"]); ; {
 		part, err := parts.NextPart()
-		if err == io.EOF { // a transfer that breaks off gives a wrapped one
+		if err == io.EOF && isPart {
+			return fmt.Errorf("%w: WADO-RS of study %d: %q", errPart, study.number, response.Header.Values("Warning"))
+		} else if err == io.EOF { // a transfer that breaks off gives a wrapped one
 			return reading.complete()
 		}
 		if err != nil {
@@ -110,23 +127,24 @@ func (m soakMatch) text(tag string) string {
 	return fmt.Sprint(m[tag].Value[0])
 }
 
-func (s *soak) search(ctx context.Context, n *testNode, query string) (matches []soakMatch, err error) {
+func (s *soak) search(ctx context.Context, n *testNode, query string) (matches []soakMatch, isStale bool, err error) {
 	response, err := s.ask(ctx, n, "/studies?"+query, "application/dicom+json")
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer response.Body.Close()
+	isStale = verdict.OfHeader(response.Header).Behind > 0
 	switch response.StatusCode {
 	case http.StatusNoContent:
-		return nil, nil
+		return nil, isStale, nil
 	case http.StatusOK:
 		err = json.NewDecoder(response.Body).Decode(&matches)
-		return matches, err
+		return matches, isStale, err
 	}
-	return nil, fmt.Errorf("QIDO-RS: %s", response.Status)
+	return nil, isStale, fmt.Errorf("QIDO-RS: %s", response.Status)
 }
 
-var errUnlisted = errors.New("not listed")
+var errUnlisted, errStaleList = errors.New("not listed"), errors.New("not listed by a node that says that it is stale")
 
 // listStudies searches by the ID of a study's patient. It wants the study, and no stranger's.
 func (s *soak) listStudies(ctx context.Context, n *testNode, wanted *soakStudy, final bool) error {
@@ -134,7 +152,7 @@ func (s *soak) listStudies(ctx context.Context, n *testNode, wanted *soakStudy, 
 	if wanted.emergency {
 		id = wanted.person.id
 	}
-	matches, err := s.search(ctx, n, "PatientID="+id+"&IssuerOfPatientID="+issuer)
+	matches, isStale, err := s.search(ctx, n, "PatientID="+id+"&IssuerOfPatientID="+issuer)
 	if err != nil {
 		return err
 	}
@@ -150,7 +168,9 @@ func (s *soak) listStudies(ctx context.Context, n *testNode, wanted *soakStudy, 
 		}
 		found = found || study == wanted
 	}
-	if !found {
+	if !found && isStale {
+		return fmt.Errorf("%w: study %d", errStaleList, wanted.number)
+	} else if !found {
 		return fmt.Errorf("%w: a search for %s of %s lacks study %d", errUnlisted, id, issuer, wanted.number)
 	}
 	return nil
