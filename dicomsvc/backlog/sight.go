@@ -13,6 +13,12 @@ import (
 // markBytes is how much of a version's ID stands for it in a Sight, which must pass a thin line.
 const markBytes = 4
 
+// AllStudies stands for the UID in a Sight that is not about one study. It is no valid UID.
+const AllStudies = "*"
+
+// sightStudiesMax bounds the studies in such a Sight, to about 20 KB.
+const sightStudiesMax = 256
+
 // A Sight is what a node knows of a study. It travels between nodes.
 type Sight struct {
 	// Marks has the beginning of each version's ID in the node's catalog, at the log index Applied.
@@ -21,6 +27,10 @@ type Sight struct {
 	// Waiting has the marks of the versions that are on their way into that catalog. They can arrive
 	// in any order, because their second holders offer them too.
 	Waiting []byte `json:"waiting,omitempty"`
+	// Studies has the Patient ID of each study with waiting instances, by its UID. Only a Sight of
+	// AllStudies has it. IsCut is set if more studies may be waiting.
+	Studies map[string]string `json:"studies,omitempty"`
+	IsCut   bool              `json:"cut,omitempty"`
 	// Led is set by the node if it has a leader.
 	Led bool `json:"led"`
 }
@@ -28,6 +38,11 @@ type Sight struct {
 // Sight returns at once what this node knows of a study and asker may not. The asker has
 // applied the log up to after, so the Sight has no Marks unless this node is further.
 func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID, after uint64) (sight Sight, _ error) {
+	if study == AllStudies {
+		sight.Studies, sight.IsCut = q.pending.comingStudies(asker)
+		sight.Applied = q.catalog.Applied()
+		return sight, nil
+	}
 	sources, err := catalog.SourcesOf(ctx, q.catalog.Reader, study)
 	if err != nil {
 		return sight, err
@@ -58,12 +73,34 @@ func (q *Queue) Sight(ctx context.Context, study string, asker place.NodeID, aft
 	return sight, nil
 }
 
+// isComing reports whether an item is on its way into the catalog.
+func (e *pendingItem) isComing() bool { return e.item != nil && (!e.putOff || e.awaitsSite()) }
+
+// comingStudies returns Sight.Studies and Sight.IsCut, without the items that a node has too.
+func (s *pendingSet) comingStudies(but place.NodeID) (studies map[string]string, isCut bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	studies = map[string]string{}
+	for uid, study := range s.byStudy {
+		if len(studies) == sightStudiesMax {
+			return studies, true
+		}
+		for entry := range study.all {
+			if entry.isComing() && !isAt(but, entry.item) {
+				studies[uid] = entry.item.PatientKey.ID
+				break
+			}
+		}
+	}
+	return studies, s.overflow.queue != nil
+}
+
 // eachComing calls f with the waiting items of a study, in memory and on disk. It leaves out those
 // that were put off and may never reach the catalog.
 func (s *pendingSet) eachComing(study string, f func(*catalog.AddItem)) (err error) {
 	s.mu.Lock()
 	for entry := range s.ofStudyLocked(study).all {
-		if entry.item != nil && (!entry.putOff || entry.awaitsSite()) {
+		if entry.isComing() {
 			f(entry.item)
 		}
 	}

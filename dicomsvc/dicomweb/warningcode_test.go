@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 	"time"
 )
@@ -16,6 +17,13 @@ func TestWarningsAndProblemsCarryCodes(t *testing.T) {
 			if got := s.get(t, path).want(t, 200).Header.Get("Osteon-Warning"); got != want {
 				t.Errorf("%s: code %q, want %q", path, got, want)
 			}
+		}
+	}
+	archive.standing.Behind = 0
+	for field, want := range map[string]string{"StudyDescription": "", "SliceThickness": "attributes-left-out"} {
+		got := s.get(t, "/studies?includefield="+field).want(t, 200).Header
+		if got.Get("Osteon-Warning") != want || strings.Contains(got.Get("Warning"), field) != (want != "") {
+			t.Errorf("includefield=%s: got %v, want the code %q", field, got, want)
 		}
 	}
 	for path, want := range map[string]string{"/studies/1.2.3.4": "not-found", "/studies?limit=x": "invalid"} {

@@ -388,7 +388,7 @@ func (c *Client) outcome(ctx context.Context, field uint16, cmd *Command, ds *di
 	if ctx.Err() != nil {
 		return r, context.Cause(ctx)
 	}
-	if field == CFindRQ && cmd.Status == statusResponseLimit {
+	if field == CFindRQ && (cmd.Status == statusResponseLimit || cmd.Status == StatusCoerced) {
 		return r, &StatusError{r.Status, r.ErrorComment, r.OffendingElements}
 	}
 	if field == CFindRQ { // after a cancel of ours, Find has no caller left to tell

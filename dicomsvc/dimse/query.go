@@ -2,6 +2,7 @@ package dimse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -163,7 +164,7 @@ func (o *operation) match(id *dicom.Dataset, status uint16) error {
 
 func (o *operation) final(res Result) error {
 	if res.Status == StatusCoerced && res.Advice.Why == "" {
-		res.Advice.Why = "some sub-operations failed or had warnings"
+		res.Advice.Why = cmp.Or(res.ErrorComment, "some sub-operations failed or had warnings")
 	}
 	o.s.note(operationName(o.cmd.Field), res.Status, res.ErrorComment, res.Advice)
 	rsp := o.reply(res.Status)

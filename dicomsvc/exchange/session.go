@@ -231,7 +231,7 @@ func (s *Session) moveAgain(ctx context.Context, client *dimse.Client, keys *dic
 		return (&fetch{cfg: cfg}).unknownDestination()
 	case r.Counters.Warning > 0:
 		return ErrDiffers
-	case r.Status != dimse.StatusSuccess || r.Counters.Completed == 0:
+	case !dimse.IsSuccess(r.Status) || r.Counters.Completed == 0:
 		return fmt.Errorf("%w (status %04XH)", errNotSent, r.Status)
 	}
 	after, err := s.versions(ctx, keys.String(dicom.StudyInstanceUID), keys.String(dicom.SOPInstanceUID))

@@ -76,7 +76,8 @@ func (s *Service) await(ctx context.Context, p catalog.Principal, act access.Act
 		return false, err
 	}
 	if named := len(set(sel.SOPInstanceUIDs)); named > 0 {
-		err = s.watch(ctx, p, sel, studies, func(arrived []*retrieve.Instance) bool {
+		fetch := func(ctx context.Context) error { return s.fetch(ctx, studies) }
+		err = s.watch(ctx, p, sel, fetch, func(arrived []*retrieve.Instance) bool {
 			named -= len(arrived)
 			return named > 0
 		})
@@ -90,8 +91,8 @@ func (s *Service) await(ctx context.Context, p catalog.Principal, act access.Act
 }
 
 // watch calls each with the instances of sel that are here, and then with those that arrive while
-// the studies are fetched. It ends early, without an error, if each returns false.
-func (s *Service) watch(ctx context.Context, p catalog.Principal, sel Selection, studies []awaited, each func([]*retrieve.Instance) bool) error {
+// fetch runs. It ends early, without an error, if each returns false.
+func (s *Service) watch(ctx context.Context, p catalog.Principal, sel Selection, fetch func(context.Context) error, each func([]*retrieve.Instance) bool) error {
 	seen := map[string]bool{}
 	look := func() (more bool, err error) {
 		var arrived []*retrieve.Instance
@@ -112,7 +113,7 @@ func (s *Service) watch(ctx context.Context, p catalog.Principal, sel Selection,
 	fetching, cancel := context.WithCancel(ctx)
 	defer cancel()
 	fetched := make(chan error, 1)
-	go func() { fetched <- s.fetch(fetching, studies) }() // ends with fetching
+	go func() { fetched <- fetch(fetching) }() // ends with fetching
 	for pause := arrivalPauseMin; ; pause = min(pause*3/2, arrivalPauseMax) {
 		var failure error
 		ended := false
@@ -133,8 +134,9 @@ func (s *Service) watch(ctx context.Context, p catalog.Principal, sel Selection,
 // Awaits reports whether sel names a study that a migration has not copied yet, within the limits
 // of p. A front end should then call Arrivals, which also reports any error.
 func (s *Service) Awaits(ctx context.Context, p catalog.Principal, sel Selection) bool {
-	if len(sel.SOPInstanceUIDs) > 0 {
-		return false // Instances waits for no more than these
+	// Instances waits for no more than named instances. Whose a study is shows only once it is here.
+	if len(sel.SOPInstanceUIDs) > 0 || len(sel.StudyInstanceUIDs) == 0 {
+		return false
 	}
 	studies, _ := s.awaitedOf(ctx, p, s.finder.scopeOf(p, access.Retrieve), sel) // Instances meets the error again
 	return len(studies) > 0
@@ -147,8 +149,8 @@ type Arrival struct {
 	Missing int
 }
 
-// Arrivals is Instances for a caller that does not need the whole list first. It fetches the
-// studies that are not copied yet, and yields their instances as they come. The first Arrival is
+// Arrivals is Instances for named studies, if the caller does not need the whole list first. It fetches
+// those that are not copied yet, and yields their instances as they come. The first Arrival is
 // empty. A second verdict follows the last one, because only then is it known what has come.
 func (s *Service) Arrivals(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[Arrival, error] {
 	return func(yield func(Arrival, error) bool) {
@@ -183,15 +185,20 @@ func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, y
 	if !verdict.Hand(before, yield) || !yield(Arrival{Missing: missing}, nil) {
 		return nil
 	}
-	// This also finds the studies to leave out, and the images of those that were copied since the
-	// caller asked. The awaited ones are judged once they are here.
-	if _, err := s.judgeSelection(ctx, c.Who, view, &sel); err != nil {
-		return err
+	var after verdict.Verdict // complete before the last look, so that it judges no more than is sent
+	fetch := func(ctx context.Context) error {
+		fetchErr := s.fetch(ctx, studies)
+		var err error
+		after, err = s.judge(ctx, s.finder.scopeOf(c.Who, access.Retrieve), sel.StudyInstanceUIDs, s.hear(ctx, sel.StudyInstanceUIDs))
+		if after.Uncopied = errors.Is(fetchErr, errUncopied); after.Uncopied {
+			return err
+		}
+		return cmp.Or(fetchErr, err)
 	}
 	more, isAnyGiven := true, false
 	out := s.finder.handover(c, sel) // the stored attributes decide from here on
 	var failure error
-	err = s.watch(ctx, c.Who, sel, studies, func(arrived []*retrieve.Instance) bool {
+	err = s.watch(ctx, c.Who, sel, fetch, func(arrived []*retrieve.Instance) bool {
 		var covered []*retrieve.Instance
 		for _, in := range arrived {
 			if sel.Filter != nil && !sel.Filter(in) {
@@ -213,13 +220,8 @@ func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, y
 		more = yield(Arrival{covered, missing}, nil)
 		return more
 	})
-	isUncopied := errors.Is(err, errUncopied)
-	if failure != nil || !more || err != nil && !isUncopied {
+	if failure != nil || err != nil || !more || !verdict.Hand(after, yield) || isAnyGiven {
 		return cmp.Or(failure, err)
-	}
-	after, err := s.judgeSelection(ctx, c.Who, view, &sel)
-	if after.Uncopied = isUncopied; err != nil || !verdict.Hand(after, yield) || isAnyGiven {
-		return err
 	}
 	return refusalOf(after)
 }

@@ -150,10 +150,15 @@ func (s *Service) prepareNamed(ctx context.Context, p catalog.Principal, out *ha
 	var here []*retrieve.Instance
 	lookUp := func() error {
 		here = here[:0]
-		return s.finder.selected(ctx, p, sel, func(in *retrieve.Instance) bool {
-			here = append(here, in)
-			return true
+		var failure error
+		err := s.finder.selected(ctx, p, sel, func(in *retrieve.Instance) bool {
+			var isCovered bool
+			if isCovered, failure = out.view.study(ctx, in.ShownIn()); isCovered {
+				here = append(here, in)
+			}
+			return failure == nil
 		})
+		return cmp.Or(failure, err)
 	}
 	err := lookUp()
 	if len(here) < len(sel.SOPInstanceUIDs) && err == nil {
@@ -168,11 +173,7 @@ func (s *Service) prepareNamed(ctx context.Context, p catalog.Principal, out *ha
 	if err != nil {
 		return v, nil, err
 	}
-	allowed := slices.DeleteFunc(slices.Clone(here), func(in *retrieve.Instance) bool {
-		isCovered, _ := out.view.study(ctx, in.ShownIn()) // the walk meets an error again
-		return !isCovered
-	})
-	v.Resent, err = s.isAnyResent(ctx, allowed)
+	v.Resent, err = s.isAnyResent(ctx, here)
 	return v, func(visit func(*retrieve.Instance) bool) error {
 		slices.Values(here)(visit)
 		return nil

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,7 +41,8 @@ func refusalOf(v verdict.Verdict) error {
 // first waits for the images that other nodes have acknowledged. It checks no permission.
 func (s *Service) Judge(ctx context.Context, study string) (verdict.Verdict, error) {
 	v := s.cfg.Ring.Standing()
-	found, err := s.judge(ctx, nil, []string{study})
+	studies := []string{study}
+	found, err := s.judge(ctx, nil, studies, s.hear(ctx, studies))
 	v.Add(found)
 	if e := s.finder.elsewhere.Load(); e != nil && err == nil {
 		if v.Uncopied, err = (*e).Any(ctx); v.Uncopied && err == nil {
@@ -52,19 +54,19 @@ func (s *Service) Judge(ctx context.Context, study string) (verdict.Verdict, err
 	return v, err
 }
 
-// judge asks the other nodes about some studies, and returns the verdict on them all. A study
+// judge returns the verdict on some studies, about which the other nodes were asked. A study
 // outside the view counts as unknown, so that the verdict tells nothing about it.
-func (s *Service) judge(ctx context.Context, view *scope, studies []string) (v verdict.Verdict, err error) {
-	hearings := s.hear(ctx, studies)
+func (s *Service) judge(ctx context.Context, view *scope, studies []string, hearings []cluster.Hearing) (v verdict.Verdict, err error) {
 	if ctx.Err() != nil {
 		return v, context.Cause(ctx)
 	}
 	for i, study := range studies {
 		isCovered, err := view.study(ctx, study)
 		one := verdictOn(hearings[i])
-		one.InDoubt = one.InDoubt || len(hearings[i].Unheard) > 0
 		if isCovered && err == nil {
 			one, err = s.judgeHeard(ctx, study, hearings[i])
+		} else if _, unknown := s.cfg.Catalog.Study(ctx, study); unknown == nil || len(hearings[i].Unheard) > 0 {
+			one.InDoubt = len(hearings[i].Unheard) > 0
 		}
 		if err != nil {
 			return v, err
@@ -142,7 +144,8 @@ func wasOpen(ctx context.Context, r *catalog.Reader, study string, h cluster.Hea
 				return false, err
 			}
 			isKnown = true
-			if ended, isThere := h.Unheard[l.Instance.ReceivedBy]; isThere && l.Instance.ReceivedAt.After(ended.Add(-openFor)) {
+			ended, isThere := h.Unheard[l.Instance.ReceivedBy]
+			if at := l.Instance.ReceivedAt; isThere && at.After(ended.Earliest.Add(-openFor)) && (ended.Latest.IsZero() || at.Before(ended.Latest)) {
 				isClosed, err := missing.IsClosed(ctx, r, study)
 				return !isClosed, err
 			}
@@ -187,7 +190,15 @@ func (s *Service) isVersionComing(ctx context.Context, study string) (bool, erro
 		return false, unlessGone(err)
 	}
 	applied, err := s.cfg.Catalog.Study(ctx, study)
-	return with.Versions-with.Instances > applied.Versions-applied.Instances, unlessGone(err)
+	if err = unlessGone(err); with.Versions-with.Instances <= applied.Versions-applied.Instances || err != nil {
+		return false, err
+	}
+	for l, err := range r.Versions(ctx, study, "") { // a rejection that waits changes the counts too
+		if err != nil || l.Provisional && !l.Served && l.Rejected == 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // isAnyResent is isResent for some instances.
@@ -223,40 +234,64 @@ func (s *Service) hasFurtherVersion(ctx context.Context, in *retrieve.Instance) 
 
 // judgeSelection waits until this node can list all that sel names, or knows that it cannot. If sel
 // names whole patients, it leaves out their studies that may be another person's.
-func (s *Service) judgeSelection(ctx context.Context, p catalog.Principal, view *scope, sel *Selection) (v verdict.Verdict, err error) {
+func (s *Service) judgeSelection(ctx context.Context, p catalog.Principal, view *scope, sel *Selection) (verdict.Verdict, error) {
 	if len(sel.StudyInstanceUIDs) > 0 {
-		return s.judge(ctx, view, sel.StudyInstanceUIDs)
+		return s.judge(ctx, view, sel.StudyInstanceUIDs, s.hear(ctx, sel.StudyInstanceUIDs))
 	}
-	// Only the catalog can say which studies are meant.
-	h := s.cfg.Ring.Hear(ctx, "", true)
-	v = verdictOn(h)
-	v.InDoubt = h.Trails
-	var studies []string
-	if len(sel.PatientIDs)+len(sel.SeriesInstanceUIDs) > 0 {
-		studies, err = s.finder.studiesOf(ctx, p, *sel)
-	}
-	if len(studies) == 0 && len(sel.PatientIDs) == 0 {
-		v.InDoubt = v.InDoubt || len(h.Unheard) > 0
-	}
+	v, studies, err := s.hearOfStudies(ctx, p, *sel)
 	if err == nil {
-		studies, err = s.meantAmong(ctx, view, sel, studies)
+		studies, err = s.meantAmong(ctx, p, view, sel, studies)
 	}
 	if err != nil {
 		return v, err
 	}
-	found, err := s.judge(ctx, view, studies)
+	found, err := s.judge(ctx, view, studies, s.hear(ctx, studies))
 	v.Add(found)
 	v.LeftOut = len(sel.leftOut)
 	return v, err
 }
 
+// hearOfStudies returns the studies that a selection without study UIDs means. Only the catalog can
+// say which those are, so it first waits for the studies that other nodes have yet to hand in.
+func (s *Service) hearOfStudies(ctx context.Context, p catalog.Principal, sel Selection) (v verdict.Verdict, studies []string, err error) {
+	h := s.cfg.Ring.Hear(ctx, "", true)
+	v = verdictOn(h)
+	v.InDoubt = h.Lacks || h.Trails
+	find := func() {
+		if len(sel.PatientIDs)+len(sel.SeriesInstanceUIDs) > 0 {
+			studies, err = s.finder.studiesOf(ctx, p, sel)
+		}
+	}
+	find()
+	isNowhere := len(studies) == 0 && len(sel.PatientIDs) == 0 // so any study may have the series or the instance
+	var waiting []string
+	for study, patient := range h.Waiting {
+		if isNowhere || slices.Contains(sel.PatientIDs, patient) && !slices.Contains(studies, study) {
+			waiting = append(waiting, study)
+		}
+	}
+	if len(waiting) > 0 && err == nil {
+		v.InDoubt = slices.ContainsFunc(s.hear(ctx, waiting), func(h cluster.Hearing) bool { return h.Lacks }) || v.InDoubt
+		find()
+	}
+	v.InDoubt = v.InDoubt || len(studies) == 0 && len(h.Unheard) > 0
+	return v, studies, err
+}
+
 // meantAmong returns the studies that the caller gets, and notes those in question in sel.
-func (s *Service) meantAmong(ctx context.Context, view *scope, sel *Selection, studies []string) (meant []string, _ error) {
+func (s *Service) meantAmong(ctx context.Context, p catalog.Principal, view *scope, sel *Selection, studies []string) (meant []string, _ error) {
 	cautions := s.Cautions(catalog.Principal{Kind: catalog.PrincipalSystem}, access.Retrieve)
 	isWholePatient := len(sel.SeriesInstanceUIDs)+len(sel.SOPInstanceUIDs) == 0
 	sel.leftOut = map[string]bool{}
 	for _, study := range studies {
 		isCovered, err := view.study(ctx, study)
+		if isCovered && sel.means != nil && err == nil { // another hospital's patient may have the same ID
+			isCovered = false
+			_, err = s.finder.EachOfStudy(ctx, p, Selection{}, study, func(in *retrieve.Instance) bool {
+				isCovered = sel.means(study, in.Whose())
+				return !isCovered
+			})
+		}
 		isDoubted := false
 		if isCovered && isWholePatient && err == nil {
 			isDoubted, err = cautions.Doubted(ctx, study)

@@ -90,7 +90,7 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 			err = absent.finish(&c)
 		}
 		if err == nil && c.Instances == 0 && q.Level > catalog.LevelStudy && !v.IsPlain() {
-			err = s.unlessAnyHere(ctx, c.Study, refusalOf(v))
+			err = s.unlessAnyHere(ctx, c.Who, c.Study, refusalOf(v))
 		}
 		if err != nil {
 			yield(nil, err)
@@ -119,16 +119,25 @@ func (s *Service) judgeQuery(ctx context.Context, p catalog.Principal, q *catalo
 	if v.Uncopied, err = s.await(ctx, p, access.Query, Selection{StudyInstanceUIDs: studies}); err != nil {
 		return v, false, err
 	}
-	found, err := s.judge(ctx, s.finder.scopeOf(p, access.Query), studies)
+	// A search of finished studies in a sound ring asks nobody, unless it finds nothing.
+	hearings := make([]cluster.Hearing, len(studies))
+	isRecent := func(study string) bool { return s.isRecent(ctx, study) }
+	if isHeard = !s.cfg.Ring.IsAllUp() || slices.ContainsFunc(studies, isRecent); isHeard {
+		hearings = s.hear(ctx, studies)
+	}
+	found, err := s.judge(ctx, s.finder.scopeOf(p, access.Query), studies, hearings)
 	v.Add(found)
-	return v, true, err
+	return v, isHeard, err
 }
 
 // unlessAnyHere returns refusal, unless a search within one study found nothing although a part of
-// the study is here.
-func (s *Service) unlessAnyHere(ctx context.Context, study string, refusal error) error {
+// the study is here and p may see it.
+func (s *Service) unlessAnyHere(ctx context.Context, p catalog.Principal, study string, refusal error) error {
 	if refusal == nil || study == "" {
 		return nil
+	}
+	if isCovered, err := s.finder.scopeOf(p, access.Query).study(ctx, study); !isCovered || err != nil {
+		return cmp.Or(err, refusal)
 	}
 	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.OutlineOf(study))
 	if err != nil {

@@ -213,6 +213,8 @@ func (c *Conn) Client(ctx context.Context) (client *dimse.Client, err error) {
 	return c.client, err
 }
 
+var errPart = errors.New("it says that it has only a part of the study")
+
 // Find implements Finder.
 func (c *Conn) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
@@ -222,10 +224,17 @@ func (c *Conn) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.D
 			return
 		}
 		keys, usable := keys, true
-		if keys.String(dicom.QueryRetrieveLevel) == "STUDY" {
+		level := keys.String(dicom.QueryRetrieveLevel)
+		if level == "STUDY" {
 			keys = Marked(client, keys)
 		}
 		for match, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: c.class, Identifier: keys}) {
+			if warning := statusOf(err); warning != nil && warning.Status == dimse.StatusCoerced {
+				if level == "SERIES" || level == "IMAGE" { // narrower queries would not find the rest
+					yield(nil, errPart)
+				}
+				break
+			}
 			if more := yield(match, err); !more || err != nil {
 				usable = statusOf(err) != nil
 				break

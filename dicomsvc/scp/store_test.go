@@ -11,13 +11,14 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 )
 
 // stored returns the bytes served for the instance.
 func (s *service) stored(sop string) []byte {
 	s.t.Helper()
 	who := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
-	for in, err := range s.archive.Instances(context.Background(), who, query.Selection{SOPInstanceUIDs: []string{sop}}) {
+	for in, err := range verdict.Aside(s.archive.Instances(context.Background(), who, query.Selection{SOPInstanceUIDs: []string{sop}})) {
 		if err != nil {
 			s.t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
@@ -30,6 +31,7 @@ const (
 type storedContact struct {
 	Version int       `json:"version"`
 	Last    time.Time `json:"last"`
+	Single  bool      `json:"single,omitempty"` // the node has ack.single
 }
 
 // contacts knows when this node was last in steady contact with each other node, also across a
@@ -37,11 +39,14 @@ type storedContact struct {
 type contacts struct {
 	mu sync.Mutex
 
-	of map[place.NodeID]contact
+	of         map[place.NodeID]contact
+	saidSingle map[place.NodeID]bool // the latest Facts.AckSingle
 }
 
 type contact struct {
 	last, saved time.Time
+	seenUp      time.Time // at the latest
+	isSingle    bool
 	upSince     time.Time // zero while the node is down
 	isNew       bool      // this node has never seen it up
 }
@@ -49,7 +54,7 @@ type contact struct {
 // note records which nodes are up now. Only one goroutine may call it.
 func (c *contacts) note(db *local.DB, nodes []place.Node, now time.Time) (err error) {
 	c.mu.Lock()
-	before := c.of
+	before, saidSingle := c.of, maps.Clone(c.saidSingle)
 	c.mu.Unlock()
 	after := make(map[place.NodeID]contact, len(nodes))
 	for _, n := range nodes {
@@ -58,8 +63,12 @@ func (c *contacts) note(db *local.DB, nodes []place.Node, now time.Time) (err er
 			one = loadContact(db, n.ID, now)
 		}
 		one.see(n.Live, now)
-		if !one.last.Equal(one.saved) && (!n.Live || one.last.Sub(one.saved).Abs() >= contactSaved) {
-			value, _ := json.Marshal(storedContact{contactVersion, one.last}) // a time of this node's clock
+		isDue := !one.last.Equal(one.saved) && (!n.Live || one.last.Sub(one.saved).Abs() >= contactSaved)
+		if isSingle, hasSaid := saidSingle[n.ID]; hasSaid && isSingle != one.isSingle {
+			one.isSingle, isDue = isSingle, true
+		}
+		if isDue {
+			value, _ := json.Marshal(storedContact{contactVersion, one.last, one.isSingle}) // a time of this node's clock
 			if failed := db.Put(contactPrefix+n.ID.String(), value); failed != nil {
 				err = errors.Join(err, fmt.Errorf("save the time of contact with %s: %w", n.Name, failed))
 			}
@@ -76,9 +85,9 @@ func (c *contacts) note(db *local.DB, nodes []place.Node, now time.Time) (err er
 func loadContact(db *local.DB, node place.NodeID, now time.Time) contact {
 	var stored storedContact
 	if value, err := db.Get(contactPrefix + node.String()); err != nil || json.Unmarshal(value, &stored) != nil || stored.Version != contactVersion {
-		return contact{last: now.Add(-contactUnknown), isNew: true}
+		return contact{last: now.Add(-contactUnknown), seenUp: now, isNew: true}
 	}
-	return contact{last: stored.Last, saved: stored.Last}
+	return contact{last: stored.Last, saved: stored.Last, seenUp: now, isSingle: stored.Single}
 }
 
 func (c *contact) see(isUp bool, now time.Time) {
@@ -90,28 +99,55 @@ func (c *contact) see(isUp bool, now time.Time) {
 	case c.upSince.IsZero():
 		c.upSince = now
 	}
+	if isUp {
+		c.seenUp = now
+	}
 	if isUp && now.Sub(c.upSince) >= contactSteady || c.last.After(now) { // or the clock was set back
 		c.last = now
 	}
 }
 
-// endedAtSitesOf returns the members at the sites of some nodes. Each has the earliest time at which
-// contact with one of those nodes at its site ended. That is zero before the first note.
-func (c *contacts) endedAtSitesOf(unheard []place.Node, members []catalog.Node) map[place.NodeID]time.Time {
+// noteSingle records whether a node acknowledges an image that has no second holder.
+func (c *contacts) noteSingle(node place.NodeID, isSingle bool) {
 	c.mu.Lock()
-	known := maps.Clone(c.of)
+	defer c.mu.Unlock()
+	if c.saidSingle == nil {
+		c.saidSingle = map[place.NodeID]bool{}
+	}
+	c.saidSingle[node] = isSingle
+}
+
+func (c *contacts) isSingle(node place.NodeID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.saidSingle[node] || c.of[node].isSingle
+}
+
+// endedAtSitesOf returns cluster.Hearing.Unheard for some nodes. Before the first note, every time
+// is possible.
+func (c *contacts) endedAtSitesOf(unheard []place.Node, members []catalog.Node) map[place.NodeID]cluster.Contact {
+	c.mu.Lock()
+	known := c.of // note replaces the map
 	c.mu.Unlock()
-	sites := map[place.SiteID]time.Time{}
+	sites := map[place.SiteID]cluster.Contact{}
 	for _, n := range unheard {
-		if earlier, has := sites[n.Site]; !has || known[n.ID].last.Before(earlier) {
-			sites[n.Site] = known[n.ID].last
+		one, site := known[n.ID], sites[n.Site]
+		if _, has := sites[n.Site]; !has || one.last.Before(site.Earliest) {
+			site.Earliest = one.last
+		}
+		if latest := one.seenUp.Add(lagLook); !one.seenUp.IsZero() && latest.After(site.Latest) {
+			site.Latest = latest
+		}
+		sites[n.Site] = site
+	}
+	ended := map[place.NodeID]cluster.Contact{}
+	for _, n := range members {
+		if site, has := sites[n.Site]; has {
+			ended[n.ID] = site
 		}
 	}
-	ended := map[place.NodeID]time.Time{}
-	for _, n := range members {
-		if at, has := sites[n.Site]; has {
-			ended[n.ID] = at
-		}
+	for _, n := range unheard {
+		ended[n.ID] = cluster.Contact{Earliest: sites[n.Site].Earliest}
 	}
 	return ended
 }

@@ -48,7 +48,7 @@ func TestTheEndOfAContactSurvivesARestartAndAShortReturn(t *testing.T) {
 		}
 		neighbour := catalog.Node{ID: place.NodeID{2}, Site: "c"}
 		ended := known.endedAtSitesOf([]place.Node{other}, []catalog.Node{neighbour, {ID: place.NodeID{3}, Site: "a"}})
-		if len(ended) != 1 || !ended[neighbour.ID].Equal(start.Add(step.want)) {
+		if len(ended) != 2 || !ended[neighbour.ID].Earliest.Equal(start.Add(step.want)) {
 			t.Errorf("%s: contact ended %v, want only site c, at %v", step.what, ended, start.Add(step.want))
 		}
 	}

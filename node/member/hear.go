@@ -1,13 +1,16 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 )
 
@@ -18,6 +21,8 @@ const (
 	// sightMax is how long a read waits for slow nodes that matter. It waits lackingMax if the study
 	// is recent, and as long again for the images that the answers name.
 	sightMax, lackingMax = time.Second, 5 * time.Second
+	// lackingLook is how often it looks for them.
+	lackingLook = 25 * time.Millisecond
 	// electionMax is for how long after the leader was last heard a read hopes for another one.
 	electionMax = 5 * time.Second
 )
@@ -31,37 +36,40 @@ const (
 func (g *Gatherer) Hear(ctx context.Context, study string, isRecent bool, lacks func(backlog.Sight) bool) cluster.Hearing {
 	others := g.others()
 	isDown := func(n place.Node) bool { return !n.Live }
-	if study == "" || !slices.ContainsFunc(others, isDown) {
-		if g.hearAll(ctx, study) {
-			return cluster.Hearing{}
-		}
+	// Nobody hands in a whole backlog for a read, so only the second round finds its studies.
+	if !slices.ContainsFunc(others, isDown) && g.hearAll(ctx, study) && study != "" {
+		return cluster.Hearing{}
 	}
 	sights := g.askSights(ctx, study, isRecent, others)
 	var h cluster.Hearing
 	h.Lacks, h.Trails = g.awaitSights(ctx, sights, lacks)
-	unheard := slices.DeleteFunc(others, func(n place.Node) bool { _, heard := sights[n.ID]; return heard })
-	if len(unheard) > g.spare() {
+	for _, sight := range sights {
+		if h.Waiting == nil {
+			h.Waiting = map[string]string{}
+		}
+		maps.Copy(h.Waiting, sight.Studies)
+		h.Lacks = h.Lacks || sight.IsCut
+	}
+	if unheard := without(others, sights); g.mayHideImages(unheard) {
 		h.Unheard = g.contacts.endedAtSitesOf(unheard, g.m.topo.Nodes())
 		h.IsSlow = slices.ContainsFunc(unheard, func(n place.Node) bool { return n.Live })
 	}
 	return h
 }
 
-// spare returns how many nodes need not answer.
-func (g *Gatherer) spare() int {
-	if g.m.cfg.AckSingle {
-		return 0
-	}
-	return 1
+func without(nodes []place.Node, sights map[place.NodeID]backlog.Sight) []place.Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n place.Node) bool { _, isHeard := sights[n.ID]; return isHeard })
+}
+
+// mayHideImages reports whether some nodes may be the only holders of an image. This node's own
+// ack.single counts too, because earlier releases do not say theirs.
+func (g *Gatherer) mayHideImages(nodes []place.Node) bool {
+	return len(nodes) > 1 || len(nodes) == 1 && (g.m.cfg.AckSingle || g.contacts.isSingle(nodes[0].ID))
 }
 
 // hearAll reports whether the local catalog has caught up with every other data node.
 func (g *Gatherer) hearAll(ctx context.Context, study string) bool {
-	patience := firstRoundMax
-	if study == "" { // no second round can name the images of all studies
-		patience = sightMax
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, firstRoundMax)
 	defer cancel()
 	return g.gather(ctx, study, func() bool { return true }) && ctx.Err() == nil
 }
@@ -75,46 +83,40 @@ func (g *Gatherer) askSights(ctx context.Context, study string, isRecent bool, o
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	sights := map[place.NodeID]backlog.Sight{}
-	if len(others) <= g.spare() {
+	if !g.mayHideImages(others) {
 		return sights
 	}
-	question := Request{Sight: study, SightAfter: g.m.cat.Applied()}
-	if study == "" {
-		question.Sight = noStudy
-	}
+	question := Request{Sight: cmp.Or(study, backlog.AllStudies), SightAfter: g.m.cat.Applied()}
 	g.askLive(ctx, question, func() bool { return !isRecent }, func(from place.NodeID, answer []byte) {
 		var sight backlog.Sight
 		if json.Unmarshal(answer, &sight) == nil {
 			sights[from] = sight
 		}
-		if len(others)-len(sights) <= g.spare() {
+		if !g.mayHideImages(without(others, sights)) {
 			cancel()
 		}
 	})
 	return sights
 }
 
-// noStudy is the UID of no study. A Sight of it has only the node's log index.
-const noStudy = "0"
-
 // awaitSights waits until the local catalog has what the sights name, while there is hope of that.
 func (g *Gatherer) awaitSights(ctx context.Context, sights map[place.NodeID]backlog.Sight, lacks func(backlog.Sight) bool) (isLacking, trails bool) {
 	ctx, cancel := context.WithTimeout(ctx, lackingMax)
 	defer cancel()
+	lacking := slices.Collect(maps.Values(sights))
+	var furthest uint64
+	isAnyLed := false
+	for _, sight := range lacking {
+		furthest, isAnyLed = max(furthest, sight.Applied), isAnyLed || sight.Led
+	}
 	for {
-		applied, isLed := g.m.cat.Applied(), g.m.ring.LastContact() < electionMax
-		isLacking, trails = false, false
-		for _, sight := range sights {
-			isLacking = isLacking || lacks(sight)
-			trails = trails || sight.Applied > applied
-			isLed = isLed || sight.Led
-		}
+		trails = furthest > g.m.cat.Applied()
+		lacking = slices.DeleteFunc(lacking, func(sight backlog.Sight) bool { return !lacks(sight) })
+		isLed := isAnyLed || g.m.ring.LastContact() < electionMax
 		// A node that has trailed for long will not catch up now, and its answers say so anyway.
-		if !isLed || ctx.Err() != nil || !isLacking && (!trails || g.m.Lag() >= cluster.StaleAfter) {
-			return isLacking, trails && isLed
-		}
-		if g.m.cat.WaitApplied(ctx, applied+1) != nil {
-			cancel() // the next round is the last
+		isSettled := len(lacking) == 0 && (!trails || g.m.Lag() >= cluster.StaleAfter)
+		if isSettled || !isLed || load.Pause(ctx, lackingLook) != nil {
+			return len(lacking) > 0, trails && isLed
 		}
 	}
 }

@@ -109,7 +109,7 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 	case err == nil && req.Trust:
 		return json.Marshal(m.Identity().Trust)
 	case err == nil && req.Facts:
-		return json.Marshal(Facts{Now: m.clocks.clock.Machine(), Trusted: m.clocks.shared(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+		return json.Marshal(Facts{Now: m.clocks.clock.Machine(), Trusted: m.clocks.shared(), Release: Build(), Edition: catalog.Edition, AckSingle: m.cfg.AckSingle, Destroyed: m.DestroyedBut(ctx, from.Node)})
 	case err == nil && req.Links:
 		return json.Marshal(countLinks(m.link))
 	case err == nil && req.Jobs:
@@ -144,10 +144,17 @@ type Facts struct {
 	Destroyed uint32 `json:"destroyed,omitempty"`
 	// Trusted is the time that the member trusts, or zero. Now is the time of its machine.
 	Trusted time.Time `json:"trusted,omitzero"`
+	// AckSingle is the setting ack.single.
+	AckSingle bool `json:"ack_single,omitempty"`
 }
 
 // AskFacts asks another member about itself.
 func (m *Member) AskFacts(ctx context.Context, id place.NodeID) (facts Facts, err error) {
+	defer func() {
+		if err == nil {
+			m.gatherer.contacts.noteSingle(id, facts.AckSingle)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
 	defer cancel()
 	answer, err := m.link.Call(ctx, id, link.KindAdmin, []byte(`{"facts":true}`))

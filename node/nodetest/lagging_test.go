@@ -192,7 +192,8 @@ func TestAStudyIsNotServedInPartWhileItsHolderAnswersLate(t *testing.T) {
 				}
 			}
 			for _, study := range []string{fresh, sealed} {
-				if count, err := s.listed("a1", study); count != 2 || err != nil {
+				mayBeInDoubt := study == sealed && when == "no answers" // it is still open at site c
+				if count, err := s.listed("a1", study); count != 2 || err != nil && !(mayBeInDoubt && verdict.Is(err)) {
 					t.Errorf("%s, study %s: %d images, %v; want both", when, study, count, err)
 				}
 			}

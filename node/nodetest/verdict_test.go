@@ -122,11 +122,22 @@ func TestOneNodeThatIsDownPutsNoStudyInDoubt(t *testing.T) {
 	t.Parallel()
 	for _, isSingle := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newCalmScenario(t, 68, 3, 1, func(cfg *config.Config) { cfg.Ack.Single = isSingle })
+			var atNextStart bool
+			s := newCalmScenario(t, 68, 3, 1, func(cfg *config.Config) { cfg.Ack.Single = atNextStart })
+			s.node("c1").Stop()
+			atNextStart = isSingle
+			s.node("c1").Start()
+			time.Sleep(20 * time.Second)
 			s.grow("c1", "2.25.81", 2)
-			time.Sleep(10 * time.Second)
+			time.Sleep(time.Minute)
 			s.grow("c1", "2.25.81", 4)
+			s.grow("c1", "2.25.82", 1)
 			s.node("c1").Kill()
+			for _, at := range []string{"a1", "b1"} { // the patient's ID is the study's UID
+				if count, err := s.selected(at, query.Selection{PatientIDs: []string{"2.25.82"}}); count != 1 || (err != nil) != isSingle {
+					t.Errorf("a new patient at %s, with ack.single %t: %d images, %v", at, isSingle, count, err)
+				}
+			}
 			for _, at := range []string{"a1", "b1"} {
 				if count, v := s.judged(at, "2.25.81"); count != 6 || v != (verdict.Verdict{InDoubt: isSingle}) {
 					t.Errorf("at %s, with ack.single %t: %d of 6 images, %+v", at, isSingle, count, v)
@@ -139,6 +150,24 @@ func TestOneNodeThatIsDownPutsNoStudyInDoubt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// New images find their second holders among the nodes that are up.
+func TestAStudyThatBeginsAfterTwoNodesWentDownIsWhole(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		s.grow("c1", "2.25.81", 1)
+		s.node("b2").Kill()
+		s.node("c2").Kill()
+		time.Sleep(time.Minute)
+		s.grow("c1", "2.25.82", 1)
+		for study, isInDoubt := range map[string]bool{"2.25.81": true, "2.25.82": false} {
+			if count, v := s.judged("a1", study); count != 1 || v.InDoubt != isInDoubt {
+				t.Errorf("study %s: %d images, %+v; want it in doubt: %t", study, count, v, isInDoubt)
+			}
+		}
+	})
 }
 
 // Two nodes of an island hold an image, and the third has no catalog entry to learn it from.

@@ -257,7 +257,9 @@ func TestIsClosed(t *testing.T) {
 		want(false)
 		second("COMPLETED", 1, 0)
 		want(false)
-		first("DISCONTINUED", 1, 0)
+		first("COMPLETED", 1, 0)
 		want(true)
+		w.begin("US", "2.25.1")("DISCONTINUED", 1, 0)
+		want(false)
 	})
 }

@@ -92,11 +92,17 @@ func completedSteps(ctx context.Context, r *catalog.Reader, study string) (list 
 	return list, err
 }
 
-// IsClosed reports whether a study has a performed procedure step that is completed or
-// discontinued, and none that is in progress.
+// IsClosed reports whether a study expects no images but those that Count knows of. That holds if all
+// of its performed procedure steps are completed, by devices whose announcements count. A scanner
+// may still be sending the images of a step that it has discontinued.
 func IsClosed(ctx context.Context, r *catalog.Reader, study string) (bool, error) {
 	steps, err := stepsOf(ctx, r, study)
-	return len(steps) > 0 && !slices.ContainsFunc(steps, func(s step) bool { return !s.state().Final() }), err
+	for _, s := range steps {
+		if excused, err := isExcused(ctx, r, s[0].CallingAE); excused || err != nil || s.state() != catalog.PerformedCompleted {
+			return false, err
+		}
+	}
+	return len(steps) > 0, err
 }
 
 // RecountStep is Recount for the studies of a performed procedure step, if that is completed.

@@ -150,8 +150,8 @@ func TestReadThrough(t *testing.T) {
 			{"2.25.3", "DICM", 200, 3, false},
 			{"2.25.4/metadata", "00080018", 206, 2, true},
 			{"2.25.4/instances", "00080018", 200, 2, true},
-			{"2.25.5", "DICM", 503, 0, false},
-			{"2.25.5/series", "0020000E", 503, 0, false},
+			{"2.25.5", "DICM", 503, 0, true},
+			{"2.25.5/series", "0020000E", 503, 0, true},
 		} {
 			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "http://localhost/dicom-web/studies/"+c.path, nil)
 			r.Header.Set("Accept", "*/*")

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/verdict"
 )
 
 const acceptJSON = "application/dicom+json, application/json;q=0.9"
@@ -151,8 +152,8 @@ func (c *Client) page(ctx context.Context, target string, each func(*dicom.Datas
 		held = 0
 		return flush()
 	})
-	if err == nil {
-		flush()
+	if err == nil && flush() && strings.HasPrefix(target, "/studies/") && verdict.OfHeader(response.Header).IsPart() {
+		err = errors.New("it says that it has only a part of the study")
 	}
 	return more, err
 }
