@@ -78,6 +78,14 @@ func TestExportsNameTheIssuer(t *testing.T) {
 		t.Errorf("with the issuer: %q", got)
 	}
 
+	if got := file(study+"/files", image); !strings.Contains(got, "SÜD") {
+		t.Errorf("two hospitals have the ID now, and a file names no issuer: %q", got)
+	}
+	_, disc := askWith(t, n, token, "GET", "/api/v1/disc?studies=2.25.2", "")
+	if got := unpacked(t, []byte(disc))[image]; !strings.Contains(got, "NORTH") {
+		t.Errorf("two hospitals have the ID now, and a disc's file names no issuer: %q", got)
+	}
+
 	storeUnder(t, n, "NORTH", "2.25.1", 2) // another hospital's patient P, in the same study
 	for _, path := range zips {
 		if got := file(path, "DICOMDIR"); strings.Count(got, "PATIENT") != 2 || strings.Count(got, "SÜD") != 1 {

@@ -123,7 +123,7 @@ func TestExportDeidentified(t *testing.T) {
 		}
 	}
 	run(0, exitOK, "export --all --deidentify-profile trial --out DIR/all")
-	for name := range clean("all", 3) {
+	for name := range clean("all", 5) {
 		if strings.Contains(name, names.StudyUID) {
 			t.Errorf("two profiles give the study the same UID: %s", name)
 		}

@@ -233,7 +233,7 @@ var examples = map[string][]example{
 	"export": {
 		{"Write one study as DICOM files.", "osteon export 2.25.1234567 --out /mnt/transfer"},
 		{"Write a patient's disc.", "osteon export --disc --patient 4711^^^NORTH --out /mnt/stick"},
-		{"Write every study; run it again to resume.", "osteon export --all --out /mnt/transfer"},
+		{"Write every study; run it again to bring the directory up to date.", "osteon export --all --out /mnt/transfer"},
 		{"Write a de-identified ZIP file.", "osteon export 2.25.1234567 --deidentify --format zip --out case.zip"},
 	},
 	"deidentify profile add": {

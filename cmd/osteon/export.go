@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -16,7 +15,6 @@ import (
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/rescue"
 	"osteon/node/admin"
-	"osteon/node/config"
 )
 
 type exportCmd struct {
@@ -24,9 +22,9 @@ type exportCmd struct {
 	More []string `arg:"" optional:"" help:"Further studies of the same patient, for --disc."`
 	Out  string   `help:"Directory to write to. It is created if needed. With --format zip and one study, it may be the name of the ZIP file." placeholder:"DIR" required:"" type:"path"`
 
-	All        bool `help:"Export every study, each to its own directory. Studies that were already exported there are skipped."`
+	All        bool `help:"Export every study, each to its own directory. Repeat it to bring the directory up to date."`
 	Original   bool `help:"Export the images exactly as they were received, without corrections."`
-	WithIssuer bool `help:"Write the patient's Issuer of Patient ID into the files that lack it, so that the recipient can tell equal IDs apart."`
+	WithIssuer bool `help:"Write the patient's Issuer of Patient ID into all files that lack it. Patients with equal IDs always get it."`
 
 	Disc     bool           `help:"Write one patient's disc: a DICOMDIR, a README, and a page with the reports and previews. --out may name a ZIP file."`
 	Patient  string         `help:"With --disc, take all studies of this patient, given as ID or ID^^^ISSUER." placeholder:"ID"`
@@ -66,16 +64,13 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	if err == nil {
 		err = requireContent(ctx, client, c.Content)
 	}
-	if err == nil && c.profile != "" { // or --all would take a missing profile for hidden studies
+	if err == nil && c.profile != "" {
 		_, err = client.Profile(ctx, c.profile)
 	}
 	if err != nil {
 		return err
 	}
 	if c.All {
-		if err := os.MkdirAll(c.Out, 0o700); err != nil {
-			return err
-		}
 		return c.exportAll(ctx, g, client)
 	}
 	return c.exportOne(ctx, g, client)
@@ -87,7 +82,7 @@ func (c exportCmd) exportOne(ctx context.Context, g *Globals, client *admin.Clie
 		to, err = c.place(ctx, client, c.UID)
 	}
 	if err == nil {
-		done, err = c.study(ctx, client, c.UID, to)
+		done, err = save.Study(ctx, client, c.request(c.UID), to)
 	}
 	switch {
 	case err != nil && done.Files == 0:
@@ -96,6 +91,9 @@ func (c exportCmd) exportOne(ctx context.Context, g *Globals, client *admin.Clie
 		return fmt.Errorf("%w: files written to %s: %d: %w", term.ErrPartly, c.Out, done.Files, err)
 	}
 	answer := map[string]any{"study": c.UID, "files": done.Files, "dir": c.Out}
+	if done.Missing != "" {
+		answer["missing"] = done.Missing
+	}
 	if c.Format == export.ZIP && done.Files > 0 {
 		answer["dir"], answer["zip"] = filepath.Dir(to), to
 	}
@@ -109,7 +107,7 @@ func (c exportCmd) exportOne(ctx context.Context, g *Globals, client *admin.Clie
 			fmt.Fprintln(w, "held back:", held)
 		}
 		warnUnchecked(w, done.Unchecked)
-	}), heldBack(len(done.HeldBack)))
+	}), endOf(done))
 }
 
 func warnUnchecked(w io.Writer, images int) {
@@ -118,11 +116,16 @@ func warnUnchecked(w io.Writer, images int) {
 	}
 }
 
-func heldBack(objects int) error {
-	if objects == 0 {
+// endOf returns the error with which an export ends if it is a part.
+func endOf(done save.Result) error {
+	why := done.Missing
+	if n := len(done.HeldBack); n > 0 {
+		why = strings.TrimSpace(fmt.Sprintf("%s objects held back because they may identify the patient: %d", why, n))
+	}
+	if why == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: objects held back because they may identify the patient: %d", term.ErrPartly, objects)
+	return fmt.Errorf("%w: %s", term.ErrPartly, why)
 }
 
 // place returns the directory or ZIP file for a study in Out. Its name is the UID that the files have.
@@ -140,105 +143,31 @@ func (c exportCmd) place(ctx context.Context, client *admin.Client, uid string) 
 	return filepath.Join(c.Out, rescue.FileName(uid)), nil
 }
 
-// study writes one study to a directory or a ZIP file, which is created only if the study exists.
-func (c exportCmd) study(ctx context.Context, client *admin.Client, uid, to string) (save.Result, error) {
-	r, write := export.Request{Study: uid, Format: c.Format, Profile: c.profile, Original: c.Original, WithIssuer: c.WithIssuer, Content: c.Content}, save.Dir
-	if c.Format == export.ZIP { // packed here, so that the list of held-back objects can be read
-		r.Format, write = export.DICOMDIR, save.ZIP
-	}
-	body, err := client.Download(ctx, r)
-	if err != nil {
-		return save.Result{}, err
-	}
-	defer body.Close()
-	return write(body, to)
+func (c exportCmd) request(uid string) export.Request {
+	return export.Request{Study: uid, Format: c.Format, Profile: c.profile, Original: c.Original, WithIssuer: c.WithIssuer, Content: c.Content}
 }
 
-// exported is what export --all prints.
-type exported struct {
-	Dir     string `json:"dir"`
-	Studies int    `json:"studies"`
-	Files   int    `json:"files"`
-	There   int    `json:"there_already"`
-	// Hidden are studies of which nothing is shown: all of it was rejected.
-	Hidden int `json:"hidden"`
-	Failed int `json:"failed"`
-	// HeldBack lists the objects that the profile held back, by the original UID of their study.
-	HeldBack map[string][]export.Held `json:"held_back,omitempty"`
-	// Unchecked counts the de-identified images that may show text.
-	Unchecked int `json:"unchecked,omitempty"`
-}
-
-// exportAll goes on where an earlier one ended: a study's directory gets its name when it is whole.
 func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Client) error {
-	r, held := exported{Dir: c.Out, HeldBack: map[string][]export.Held{}}, 0
-	for uid, err := range client.AllStudies(ctx) {
-		if err != nil {
-			return fmt.Errorf("%w: the export stopped after %d studies: %w", term.ErrPartly, r.Studies, err)
-		}
-		var done save.Result
-		to, err := c.place(ctx, client, uid)
-		if err == nil {
-			if _, err := os.Stat(to); err == nil {
-				r.There++
-				continue
-			}
-			done, err = c.whole(ctx, client, uid, to)
-		}
-		if errors.Is(err, config.ErrNotFound) && c.profile != "" {
-			if _, err := client.Profile(ctx, c.profile); err != nil {
-				return fmt.Errorf("%w: the export stopped after %d studies: %w", term.ErrPartly, r.Studies, err)
-			}
-		}
-		for _, object := range done.HeldBack {
-			r.HeldBack[uid], held = append(r.HeldBack[uid], object), held+1
-			fmt.Fprintf(g.stderr, "osteon: study %s: held back: %v\n", uid, object)
-		}
-		switch {
-		case errors.Is(err, config.ErrNotFound):
-			r.Hidden++
-		case errors.Is(err, errNotWritten), errors.Is(err, config.ErrRing), ctx.Err() != nil:
-			return fmt.Errorf("%w: %d studies written, run the same command again to continue: %w", term.ErrPartly, r.Studies, err)
-		case err != nil:
-			r.Failed++
-			fmt.Fprintf(g.stderr, "osteon: study %s: %v\n", uid, err)
-		case done.Files > 0:
-			r.Studies++
-			r.Files += done.Files
-			r.Unchecked += done.Unchecked
-		}
+	r, err := save.All(ctx, client, c.request(""), c.Out, func(study, problem string) {
+		fmt.Fprintf(g.stderr, "osteon: study %s: %s\n", study, problem)
+	})
+	switch {
+	case errors.Is(err, save.ErrStopped):
+		return fmt.Errorf("%w: %d studies written, run the same command again to continue: %w", term.ErrPartly, r.Studies, err)
+	case errors.Is(err, save.ErrOtherFolder):
+		return fmt.Errorf("%w: %w", term.ErrUsage, err)
+	case err != nil:
+		return err
 	}
 	if err := g.print(r, func(w io.Writer) {
-		fmt.Fprintf(w, "%d studies with %d files written to %s; %d were there already, %d show nothing\n", r.Studies, r.Files, filepath.Clean(c.Out), r.There, r.Hidden)
+		fmt.Fprintf(w, "%d studies with %d files written to %s; %d were there already, %d show nothing, %d were removed\n",
+			r.Studies, r.Files, filepath.Clean(c.Out), r.There, r.Hidden, r.Removed)
 		warnUnchecked(w, r.Unchecked)
 	}); err != nil {
 		return err
 	}
-	if r.Failed > 0 {
-		return fmt.Errorf("%w: %d studies were not exported: fix the causes above, then run the same command again", term.ErrPartly, r.Failed)
+	if flaws := r.Flaws(); len(flaws) > 0 {
+		return fmt.Errorf("%w: %s", term.ErrPartly, strings.Join(flaws, "; "))
 	}
-	return heldBack(held)
-}
-
-// errNotWritten: the disk here takes no more.
-var errNotWritten = errors.New("cannot write")
-
-// whole exports a study to a directory or ZIP file, which exists afterwards only if it is complete.
-func (c exportCmd) whole(ctx context.Context, client *admin.Client, uid, to string) (save.Result, error) {
-	part := to + ".part"
-	if err := os.RemoveAll(part); err != nil {
-		return save.Result{}, fmt.Errorf("%w: %w", errNotWritten, err)
-	}
-	defer os.RemoveAll(part)
-	done, err := c.study(ctx, client, uid, part)
-	var disk *os.PathError
-	if errors.As(err, &disk) {
-		err = fmt.Errorf("%w: %w", errNotWritten, err)
-	}
-	if err == nil && done.Files > 0 {
-		if err = os.Rename(part, to); err != nil {
-			err = fmt.Errorf("%w: %w", errNotWritten, err)
-		}
-	}
-	return done, err
+	return nil
 }

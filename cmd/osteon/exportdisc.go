@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,10 +48,12 @@ func (c exportCmd) exportDisc(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return fmt.Errorf("%w: the disc is not whole, so remove what %s has: %w", term.ErrPartly, c.Out, err)
 	}
-	answer["files"] = done.Files
-	return g.print(answer, func(w io.Writer) {
+	if answer["files"] = done.Files; done.Missing != "" {
+		answer["missing"] = done.Missing
+	}
+	return cmp.Or(g.print(answer, func(w io.Writer) {
 		fmt.Fprintf(w, "a disc with %s written to %s\n", term.NumberOf(done.Files, "DICOM file", "DICOM files"), filepath.Clean(c.Out))
-	})
+	}), endOf(done))
 }
 
 // requireContent refuses a choice of content at a node of an earlier release, which would ignore it.

@@ -11,6 +11,7 @@ import (
 
 	"filippo.io/age"
 
+	"osteon/cmd/osteon/save"
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/rescue"
 	"osteon/node"
@@ -69,14 +70,14 @@ func TestRescueWithoutARing(t *testing.T) {
 
 	dir := t.TempDir()
 	every := filepath.Join(dir, "every")
-	var gone exported
+	var gone save.Report
 	if must(t, &gone, "export", "--all", "--out", every, "--dir", a.Dir); gone.Studies != 3 || gone.Files != len(stored) || gone.Failed+gone.There != 0 {
 		t.Errorf("export --all: got %+v", gone)
 	}
 	if files, _ := filepath.Glob(filepath.Join(every, stored[0].study, "*.dcm")); len(files) != 3 {
 		t.Errorf("export --all: got %q for a study of 3 instances", files)
 	}
-	gone = exported{}
+	gone = save.Report{}
 	if must(t, &gone, "export", "--all", "--out", every, "--dir", a.Dir); gone.There != 3 || gone.Studies != 0 {
 		t.Errorf("export --all again: got %+v", gone)
 	}

@@ -44,6 +44,8 @@ type Viewer struct {
 	Files, Originals bool
 	// Disc makes a ZIP a patient's disc; see export.Disc.
 	Disc bool
+	// Singly lists one study of a disc. It is set if Source lists all Studies, whichever is asked for.
+	Singly Source
 }
 
 // A View is a read-only DICOMweb service for callers who have been identified already. It serves

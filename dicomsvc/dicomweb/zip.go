@@ -7,6 +7,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/export"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/verdict"
 )
@@ -32,11 +33,12 @@ func (s *Server) retrieveZIP(w http.ResponseWriter, r *request, p *plan) *proble
 	h := w.Header()
 	h.Set("Content-Type", mediaZIP)
 	h.Set("Content-Disposition", export.Attachment(name+".zip"))
-	return s.stream(w, r, http.StatusOK, func(w io.Writer) error {
+	return s.stream(w, r, export.Status(r.Request, r.verdict), func(w io.Writer) error {
 		set := export.NewFileSet(w, s.cfg.Now())
 		if v := viewerOf(r.Context()); v != nil && v.Disc {
-			return s.discOf(r).Write(r.Context(), set)
+			return s.writeDisc(r, v, set)
 		}
+		set.Note(r.study, r.verdict)
 		err := s.sendInstances(r, p, func(in *retrieve.Instance, form offer, _ int64) (io.Writer, error) {
 			return set.Create(in, form.syntax)
 		})
@@ -56,13 +58,28 @@ func (s *Server) retrieveZIP(w http.ResponseWriter, r *request, p *plan) *proble
 	})
 }
 
-func (s *Server) discOf(r *request) *export.Disc {
-	ctx := r.Context()
-	return &export.Disc{
-		Codecs: s.cfg.Codecs, Issuers: s.archive.Issuers(), Painters: s.largeFrames,
+func (s *Server) writeDisc(r *request, v *Viewer, set *export.FileSet) (err error) {
+	ctx, verdicts := r.Context(), map[string]verdict.Verdict{r.study: r.verdict}
+	if r.verdict.IsPart() && v.Singly != nil {
+		isExplained := false
+		for _, study := range v.Studies {
+			one := query.Selection{StudyInstanceUIDs: []string{study}}
+			if verdicts[study], err = export.VerdictOn(v.Singly.Instances(access.Undisclosed(ctx), r.who, one)); err != nil {
+				return err
+			}
+			isExplained = isExplained || verdicts[study].IsPart()
+		}
+		if !isExplained { // the header says part, so the disc does too
+			verdicts[""] = r.verdict
+		}
+	}
+	disc := &export.Disc{
+		Verdicts: verdicts,
+		Codecs:   s.cfg.Codecs, Issuers: s.archive.Issuers(), Painters: s.largeFrames,
 		Instances: verdict.Aside(s.archive.Instances(access.Undisclosed(ctx), r.who, r.judged())),
 		Headers:   verdict.Aside(s.archive.Headers(ctx, r.who, r.judged())),
 		Open:      func(in *retrieve.Instance) (export.Object, error) { return s.archive.Open(ctx, r.who, in) },
 		Frames:    func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.archive.Frames(ctx, r.who, in) },
 	}
+	return disc.Write(ctx, set)
 }

@@ -42,6 +42,8 @@ type archive struct {
 	now    time.Time
 	folder string // precedes every name in a Bundle
 	broken bool   // a file was written in part
+	// missing is the content of MissingText.
+	missing string
 
 	files, folders int
 	unchecked      int
@@ -135,6 +137,11 @@ func (a *archive) writeLists(held []Held) error {
 func (a *archive) close(held []Held) error {
 	if err := a.writeLists(held); err != nil {
 		return err
+	}
+	if a.missing != "" {
+		if err := a.write(MissingText, file{body: strings.NewReader(a.missing)}); err != nil {
+			return err
+		}
 	}
 	if a.zip == nil {
 		return a.tar.Close()

@@ -7,13 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"osteon/raft/catalog"
 )
-
-// MissingText lists the studies that a Bundle lacks. A complete Bundle does not have this file.
-const MissingText = "MISSING.TXT"
 
 // ErrBroken means that a file of a Bundle was written in part. The Bundle must not be closed then.
 var ErrBroken = errors.New("the download broke off")
@@ -23,7 +19,6 @@ var ErrBroken = errors.New("the download broke off")
 type Bundle struct {
 	service *Service
 	out     archive
-	missing strings.Builder
 }
 
 // NewBundle begins a Bundle.
@@ -44,6 +39,7 @@ func (b *Bundle) Add(ctx context.Context, by catalog.Principal, number int, r Re
 	}
 	j := &job{Config: b.service.cfg, by: by, out: out, check: check}
 	if err = j.run(ctx, r, nil); err == nil {
+		b.out.note(fmt.Sprintf("%04d (%s)", number, j.uid), *j.verdict)
 		err = out.writeLists(j.held)
 	}
 	if b.out.unchecked += out.unchecked; out.broken {
@@ -54,15 +50,8 @@ func (b *Bundle) Add(ctx context.Context, by catalog.Principal, number int, r Re
 
 // Omit notes that a study is missing. The note gives no cause, which could identify a patient.
 func (b *Bundle) Omit(number int) {
-	fmt.Fprintf(&b.missing, "Study %04d is missing or incomplete. The batch in Osteon says why.\r\n", number)
+	b.out.missing += fmt.Sprintf("Study %04d is missing or incomplete. The batch in Osteon says why.\r\n", number)
 }
 
 // Close ends the ZIP.
-func (b *Bundle) Close() error {
-	if b.missing.Len() > 0 {
-		if err := b.out.write(MissingText, file{body: strings.NewReader(b.missing.String())}); err != nil {
-			return err
-		}
-	}
-	return b.out.close(nil)
-}
+func (b *Bundle) Close() error { return b.out.close(nil) }

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
+	"osteon/dicomsvc/verdict"
 )
 
 // The files and folders of a disc, besides the DICOMDIR and the folder DICOM.
@@ -56,6 +57,8 @@ type Disc struct {
 	Painters chan struct{}
 	// Chosen is the number of studies. The page says how many of them have nothing on the disc.
 	Chosen int
+	// Verdicts says what the disc lacks of each study, and under "" what it lacks besides.
+	Verdicts map[string]verdict.Verdict
 	// Language is a choice for WithLanguage. It may be empty.
 	Language string
 }

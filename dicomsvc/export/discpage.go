@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"html/template"
 	"image"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	"osteon/dicomsvc/internal/words"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 )
 
 // This file writes what people read on a disc.
@@ -54,11 +56,14 @@ type discPage struct {
 	Compressed int
 	// Empty counts the studies of which nothing leaves.
 	Empty int
+	// Lacks says why the disc is incomplete.
+	Lacks []string
 }
 
 type discStudy struct {
 	uid            string
 	Patient, Title string
+	Lacks          []string
 	Reports        []discReport
 	Series         []*discSeries
 }
@@ -214,6 +219,9 @@ func (p *discPage) readme() string {
 		"",
 		p.T("The layout follows the IHE profile Portable Data for Imaging."),
 	}
+	if len(p.Lacks) > 0 {
+		lines = slices.Concat([]string{p.T("This disc is incomplete. Ask the hospital for a new one.")}, p.Lacks, []string{""}, lines)
+	}
 	if p.Compressed > 0 {
 		lines = append(lines, p.N(p.Compressed, "{{count}} DICOM file stays compressed. Some viewers cannot open it.",
 			"{{count}} DICOM files stay compressed. Some viewers cannot open them."))
@@ -232,6 +240,15 @@ func (p *discPage) readme() string {
 func (p *discPage) write() error {
 	var page bytes.Buffer
 	p.Empty = max(p.Chosen-len(p.Studies), 0)
+	var all verdict.Verdict
+	for _, uid := range slices.Sorted(maps.Keys(p.Verdicts)) {
+		all.Add(p.Verdicts[uid])
+		p.out.note(uid, p.Verdicts[uid])
+	}
+	p.Lacks = lacks(p.Words, all)
+	for _, study := range p.Studies {
+		study.Lacks = lacks(p.Words, p.Verdicts[study.uid])
+	}
 	if err := discTemplate.Execute(&page, p); err != nil {
 		return err
 	}

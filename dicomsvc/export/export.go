@@ -68,14 +68,22 @@ type Request struct {
 	// Original leaves out the corrections. It cannot be combined with Profile.
 	Original bool
 	// WithIssuer writes the patient's Issuer of Patient ID into the objects that lack it. It cannot
-	// be combined with Profile or Original.
+	// be combined with Profile or Original. A patient whose ID another has too always gets the issuer.
 	WithIssuer bool
 	// Content says which parts of the study leave. Empty: all of them.
 	Content access.Content
+	// Verdict, if not nil, gets the verdict on the study before the first byte is written.
+	Verdict *verdict.Verdict
+}
+
+func (r Request) selection() (query.Selection, error) {
+	content, err := r.Content.Clean(access.ContentAll)
+	return query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true, Content: content}, err
 }
 
 // Write writes the archive to w. named, if not nil, first gets the study's UID as the files have it.
 // Objects that the profile holds back are listed in the archive: see HeldBackJSON and HeldBackText.
+// A part of a study is written too, and has MissingText.
 // Errors: status.ErrNotFound, status.ErrMalformed, and those of reading.
 func (s *Service) Write(ctx context.Context, by catalog.Principal, r Request, w io.Writer, named func(uid string)) error {
 	if r.Format != Files && r.Format != DICOMDIR && r.Format != ZIP {
@@ -85,6 +93,7 @@ func (s *Service) Write(ctx context.Context, by catalog.Principal, r Request, w 
 	if err := job.run(ctx, r, named); err != nil {
 		return err
 	}
+	job.out.note(job.uid, *job.verdict)
 	return job.out.close(job.held)
 }
 
@@ -96,13 +105,15 @@ type job struct {
 	issuers *query.Issuers
 	out     *archive
 	held    []Held
+	uid     string // of the study, as the files have it
+	verdict *verdict.Verdict
 	check   func() error // if not nil, it runs before each object
 	current query.Offer  // the object that is being added
 }
 
 // run writes the objects of a study.
 func (j *job) run(ctx context.Context, r Request, named func(uid string)) error {
-	content, err := r.Content.Clean(access.ContentAll)
+	sel, err := r.selection()
 	if err != nil {
 		return err
 	}
@@ -111,8 +122,14 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		if err := j.checkIssuer(ctx, r); err != nil {
 			return err
 		}
+	} else if !r.Original && r.Profile == "" {
+		shared, err := j.Query.SharedID(ctx, r.Study)
+		if err != nil {
+			return err
+		}
+		r.WithIssuer = shared.IsShared
 	}
-	uid := r.Study
+	j.uid, j.verdict = r.Study, cmp.Or(r.Verdict, new(verdict.Verdict))
 	if r.Profile != "" {
 		if r.Original {
 			return project.Invalid(errors.New("a de-identified export always has the corrections; do not ask for the original"))
@@ -120,13 +137,13 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		if j.project, err = j.Projects.Open(ctx, r.Profile); err != nil {
 			return err
 		}
-		uid = j.project.Cleaner.UID(uid)
+		j.uid = j.project.Cleaner.UID(r.Study)
 	}
 	if named != nil {
-		named(uid)
+		named(j.uid)
 	}
 	found := false
-	for offer, err := range verdict.Aside(j.Query.Offers(ctx, j.by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original, Confirmed: true, Content: content})) {
+	for offer, err := range verdict.Into(j.verdict, j.Query.Offers(ctx, j.by, sel)) {
 		in := offer.Instance
 		j.current = offer
 		if err == nil && j.check != nil {
@@ -142,7 +159,7 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 			return err
 		}
 	}
-	if !found && content != "" {
+	if !found && sel.Content != "" {
 		return fmt.Errorf("%w: there is no such study, or it has nothing of the chosen content", status.ErrNotFound)
 	} else if !found {
 		return fmt.Errorf("%w: there is no such study, or it has no visible instances", status.ErrNotFound)

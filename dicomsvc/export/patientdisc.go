@@ -34,6 +34,8 @@ var errNothingLeaves = fmt.Errorf("%w: the chosen content leaves nothing of it; 
 // A DiscRequest asks for the disc of one patient.
 type DiscRequest struct {
 	Studies []string
+	// LeavesOut leaves out the studies that may be another person's, where they would be refused.
+	LeavesOut bool
 	// Content is access.ContentFinal if it is empty.
 	Content access.Content
 	// Language is a choice for WithLanguage. It may be empty.
@@ -42,23 +44,35 @@ type DiscRequest struct {
 	Tar bool
 	// Check, if not nil, runs before each study. Its error ends the disc.
 	Check func(study string) error
+	// Judged, if not nil, gets the verdict on each study before the first byte is written.
+	Judged func(study string, v verdict.Verdict)
 }
 
 // PlanDisc returns the studies of a disc in their order, and a file name without an extension. It
-// refuses several patients, unless they are linked as one person, and a patient in question.
+// refuses several patients, unless they are linked as one person. It refuses a study in question,
+// unless r leaves such studies out and has others.
 // Errors: status.ErrNotFound, status.ErrMalformed, status.ErrConflict, status.ErrDenied.
-func (s *Service) PlanDisc(ctx context.Context, by catalog.Principal, uids []string) (ordered []string, name string, err error) {
-	uids = slices.Compact(slices.Sorted(slices.Values(uids)))
+func (s *Service) PlanDisc(ctx context.Context, by catalog.Principal, r DiscRequest) (ordered []string, name string, err error) {
+	uids := slices.Compact(slices.Sorted(slices.Values(r.Studies)))
 	if len(uids) == 0 || len(uids) > discStudiesMax {
 		return nil, "", project.Invalid(fmt.Errorf("a disc has from 1 to %d studies", discStudiesMax))
 	}
-	studies, instances := make([]*catalog.Match, len(uids)), 0
-	for i, uid := range uids {
-		if studies[i], err = s.discStudy(ctx, by, uid); err != nil {
+	var studies []*catalog.Match
+	var refusal error
+	instances := 0
+	for _, uid := range uids {
+		m, err := s.discStudy(ctx, by, uid)
+		if r.LeavesOut && errors.Is(err, status.ErrConflict) {
+			refusal = err
+			continue
+		} else if err != nil {
 			return nil, "", err
 		}
-		n, _ := studies[i].Attributes.Int(dicom.NumberOfStudyRelatedInstances)
-		instances += n
+		n, _ := m.Attributes.Int(dicom.NumberOfStudyRelatedInstances)
+		studies, instances = append(studies, m), instances+n
+	}
+	if len(studies) == 0 {
+		return nil, "", refusal
 	}
 	first := studies[0].PatientKey
 	person, err := s.cfg.Linked(ctx, first)
@@ -136,17 +150,44 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 	if err != nil {
 		return err
 	}
-	studies, name, err := s.PlanDisc(ctx, by, r.Studies)
+	studies, name, err := s.PlanDisc(ctx, by, r)
 	if err != nil {
 		return err
 	}
 	named(name)
 	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, Content: cmp.Or(content, access.ContentFinal)}
+	verdicts, sharesID := map[string]verdict.Verdict{}, map[string]bool{}
+	for _, uid := range r.Studies {
+		v := verdict.Verdict{LeftOut: 1}
+		if slices.Contains(studies, uid) {
+			if verdicts[uid], err = VerdictOn(s.cfg.Query.Instances(access.Undisclosed(ctx), by, query.Selection{StudyInstanceUIDs: []string{uid}})); err != nil {
+				return err
+			}
+			shared, err := s.cfg.Query.SharedID(ctx, uid)
+			if err != nil {
+				return err
+			}
+			v, sharesID[uid] = verdicts[uid], shared.IsShared
+		} else {
+			verdicts[""] = v // the disc must not name another person's study
+		}
+		if r.Judged != nil {
+			r.Judged(uid, v)
+		}
+	}
+	all.Judged = new(verdict.Verdict)
+	j := &job{Config: s.cfg, by: by, issuers: s.cfg.Query.Issuers()}
 	disc := &Disc{
+		Verdicts:  verdicts,
 		Instances: verdict.Aside(s.cfg.Query.Instances(access.Undisclosed(ctx), by, all)), Headers: s.discHeaders(ctx, by, all, r.Check),
-		Issuers: s.cfg.Query.Issuers(), Codecs: s.cfg.Codecs(), Painters: s.painters, Chosen: len(studies), Language: r.Language,
+		Issuers: j.issuers, Codecs: s.cfg.Codecs(), Painters: s.painters, Chosen: len(studies), Language: r.Language,
 		Frames: func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.cfg.Retrieve.Frames(ctx, by, in) },
-		Open: func(in *retrieve.Instance) (Object, error) {
+		Open: func(in *retrieve.Instance) (_ Object, err error) {
+			if sharesID[in.ShownIn()] {
+				if in, err = j.withIssuer(ctx, in); err != nil {
+					return nil, err
+				}
+			}
 			o, err := s.cfg.Retrieve.Open(ctx, by, in)
 			if err == nil {
 				o.RequireHash()
@@ -165,7 +206,7 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 func (s *Service) discHeaders(ctx context.Context, by catalog.Principal, all query.Selection, check func(string) error) iter.Seq2[*retrieve.Described, error] {
 	return func(yield func(*retrieve.Described, error) bool) {
 		for i, uid := range all.StudyInstanceUIDs {
-			_, _, err := s.PlanDisc(ctx, by, all.StudyInstanceUIDs[max(i-1, 0):i+1])
+			_, _, err := s.PlanDisc(ctx, by, DiscRequest{Studies: all.StudyInstanceUIDs[max(i-1, 0) : i+1]})
 			if err == nil && check != nil {
 				err = check(uid)
 			}

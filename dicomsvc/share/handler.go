@@ -194,7 +194,7 @@ func (h *handler) read(w http.ResponseWriter, r *http.Request, id, rest string) 
 	if r = withPath(r, "/"+rest); rest == "zip" {
 		study := r.URL.Query().Get("study")
 		if study == "" {
-			study, v.Source = v.Studies[0], together{v.Source, query.Selection{StudyInstanceUIDs: v.Studies}}
+			study, v.Singly, v.Source = v.Studies[0], v.Source, together{v.Source, query.Selection{StudyInstanceUIDs: v.Studies}}
 		}
 		r.URL.Path, r.URL.RawQuery, v.Disc = webPrefix+"/studies/"+study, "", true
 		r.Header.Set("Accept", "application/zip; transfer-syntax=*")

@@ -157,10 +157,12 @@ type together struct {
 	selection query.Selection
 }
 
-func (t together) Instances(ctx context.Context, p catalog.Principal, _ query.Selection) iter.Seq2[*retrieve.Instance, error] {
+func (t together) Instances(ctx context.Context, p catalog.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error] {
+	t.selection.Judged = sel.Judged
 	return t.Source.Instances(ctx, p, t.selection)
 }
 
-func (t together) Headers(ctx context.Context, p catalog.Principal, _ query.Selection) iter.Seq2[*retrieve.Described, error] {
+func (t together) Headers(ctx context.Context, p catalog.Principal, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
+	t.selection.Judged = sel.Judged
 	return t.Source.Headers(ctx, p, t.selection)
 }

@@ -99,10 +99,10 @@ func (h *batchAPI) zip(w *response, c call) error {
 	if err != nil {
 		return err
 	}
-	err = h.batches.WriteZIP(c.ctx, c.by, c.path("id"), part, w, func(name string) {
+	err = h.batches.WriteZIP(c.ctx, c.by, c.path("id"), part, archiveWriter{w, c}, func(name string) {
 		w.Header().Set("Content-Type", "application/zip")
 		w.Header().Set("Content-Disposition", export.Attachment(name))
-	})
+	}, c.verdict)
 	if err != nil {
 		w.Header().Del("Content-Disposition")
 	}

@@ -139,7 +139,7 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 		return nil, err
 	}
 	a.heard.add(verdict.OfHeader(response.Header))
-	if response.StatusCode == http.StatusOK {
+	if response.StatusCode == http.StatusOK || response.StatusCode == http.StatusPartialContent {
 		return response, nil
 	}
 	defer response.Body.Close()

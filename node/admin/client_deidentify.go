@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"osteon/dicomsvc/deid"
@@ -13,8 +14,8 @@ import (
 
 const profilesPath = "/v1/deidentify/profiles"
 
-// Download returns a study as an archive, which the caller closes. It breaks off with an error,
-// never at a clean end, when it is not whole. Errors: ErrNotFound, ErrUsage.
+// Download returns a study as an archive, which the caller closes. It breaks off with an error if it
+// cannot be read. A part has export.MissingText, and shows in Verdict. Errors: ErrNotFound, ErrUsage.
 func (a studyClient) Download(ctx context.Context, r export.Request) (io.ReadCloser, error) {
 	route, query := "/files?", url.Values{"format": {string(r.Format)}}
 	if r.WithIssuer {
@@ -49,6 +50,27 @@ func (a studyClient) Disc(ctx context.Context, patient string, r export.DiscRequ
 		return nil, err
 	}
 	return response.Body, nil
+}
+
+// Revision says what Download would hold now. Errors: ErrUsage, ErrOlderNode.
+func (a studyClient) Revision(ctx context.Context, r export.Request) (rev export.Revision, err error) {
+	query := url.Values{"profile": {r.Profile}, "content": {string(r.Content)}}
+	if r.Original {
+		query.Set("original", "")
+	}
+	return rev, a.call(ctx, "GET", "/v1/studies/"+url.PathEscape(r.Study)+"/revision?"+query.Encode(), nil, &rev)
+}
+
+// ExportPosition returns where the node's change feed is. Errors: ErrOlderNode.
+func (a studyClient) ExportPosition(ctx context.Context) (at export.Position, err error) {
+	return at, a.call(ctx, "GET", "/v1/export/position", nil, &at)
+}
+
+// ExportList returns a page of the studies whose UIDs follow after, or none at the end. It says which
+// have changed since a number of the change feed. The profile may be empty. Errors: ErrNotFound.
+func (a studyClient) ExportList(ctx context.Context, profile, after string, since uint64) (list []export.Listed, err error) {
+	query := url.Values{"profile": {profile}, pageTokenParameter: {after}, "since": {strconv.FormatUint(since, 10)}}
+	return list, a.call(ctx, "GET", "/v1/export/studies?"+query.Encode(), nil, &list)
 }
 
 // PreviewBatch says what a send, a share or a download would let leave. Errors: ErrNotFound, ErrUsage, ErrOlderNode.

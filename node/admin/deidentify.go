@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"mime"
+	"net/http"
 	"strings"
 
 	"osteon/dicomsvc/access"
@@ -12,11 +13,14 @@ import (
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
+	"osteon/node/member"
 )
 
 // exportAPI exports studies, and manages the de-identification profiles.
 type exportAPI struct {
+	member   *member.Member
 	exports  *export.Service
 	projects *project.Service
 	queries  *query.Service
@@ -71,7 +75,8 @@ func (h *exportAPI) download(w *response, c call, r export.Request) error {
 }
 
 func (h *exportAPI) disc(w *response, c call) error {
-	r := export.DiscRequest{Content: access.Content(c.query.Get("content")), Tar: true}
+	r := export.DiscRequest{Content: access.Content(c.query.Get("content")), Tar: true, LeavesOut: c.query.Get("id") != ""}
+	r.Judged = func(_ string, v verdict.Verdict) { c.verdict.Add(v) }
 	for uid := range strings.FieldsFuncSeq(c.query.Get("studies"), func(r rune) bool { return r == ',' }) {
 		r.Studies = append(r.Studies, typedUID(uid))
 	}
@@ -86,11 +91,26 @@ func (h *exportAPI) disc(w *response, c call) error {
 			return err
 		}
 	}
-	return h.exports.WriteDisc(c.ctx, c.by, r, w, func(string) {})
+	return h.exports.WriteDisc(c.ctx, c.by, r, archiveWriter{w, c}, func(string) {})
+}
+
+// An archiveWriter sends the status that fits the call's verdict with the first byte.
+type archiveWriter struct {
+	*response
+	call call
+}
+
+func (w archiveWriter) Write(p []byte) (int, error) {
+	if status := export.Status(w.call.request, *w.call.verdict); !w.started && status != http.StatusOK {
+		w.warn()
+		w.WriteHeader(status)
+	}
+	return w.response.Write(p)
 }
 
 func (h *exportAPI) write(w *response, c call, r export.Request, named func(string)) error {
-	err := h.exports.Write(c.ctx, c.by, r, w, named)
+	r.Verdict = c.verdict
+	err := h.exports.Write(c.ctx, c.by, r, archiveWriter{w, c}, named)
 	if err != nil && w.started {
 		h.log.Error("export interrupted", "err", err)
 	}

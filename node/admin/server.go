@@ -195,7 +195,7 @@ func New(cfg Config) *Server {
 	h.webhook = &webhookAPI{hosts: cfg.Transfer.WebhookHosts}
 	h.alerts = &alertAPI{cfg.Alerts}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
-	h.exports = &exportAPI{exports: cfg.Transfer.Exports, projects: cfg.Transfer.Projects, queries: cfg.Query, log: env.Log}
+	h.exports = &exportAPI{member: m, exports: cfg.Transfer.Exports, projects: cfg.Transfer.Projects, queries: cfg.Query, log: env.Log}
 	h.uploads = &uploadAPI{uploads: cfg.Transfer.Uploads, shares: h.shares}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}
 	h.batches = &batchAPI{batches: cfg.Transfer.Batches, shares: h.shares}

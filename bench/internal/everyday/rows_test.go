@@ -43,6 +43,9 @@ const (
 var wholeRoutes = map[string]string{
 	"/v1/state": "hashes the catalog",
 	"/v1/keys":  "exports the key of every pack",
+
+	"/v1/export/position": "begins an export of all studies, and counts up to 1,000 uncopied ones",
+	"/v1/export/studies":  "lists all studies for an export, and compares each with its patient's others",
 }
 
 func TestRowsReadDoNotGrowWithTheArchive(t *testing.T) {

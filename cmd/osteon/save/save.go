@@ -1,9 +1,10 @@
 // Package save writes the tar stream of an export to this machine, as a directory or a ZIP file.
-// It never overwrites a file, and only the user can read what it creates.
+// Only the user can read what it creates. Only [All] replaces or removes files.
 package save
 
 import (
 	"archive/tar"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,30 @@ type Result struct {
 	HeldBack []export.Held
 	// Unchecked counts the de-identified images among Files that may show text.
 	Unchecked int
+	// Missing says why the export is a part. It is empty for a whole one.
+	Missing string
+}
+
+// A Source is the node that exports. *admin.Client is one.
+type Source interface {
+	Download(context.Context, export.Request) (io.ReadCloser, error)
+	Revision(context.Context, export.Request) (export.Revision, error)
+	ExportPosition(context.Context) (export.Position, error)
+	ExportList(ctx context.Context, profile, after string, since uint64) ([]export.Listed, error)
+}
+
+// Study writes one study to a directory or a ZIP file, which is created only if the study exists.
+func Study(ctx context.Context, from Source, r export.Request, to string) (Result, error) {
+	write := Dir
+	if r.Format == export.ZIP { // packed here, so that the list of held-back objects can be read
+		r.Format, write = export.DICOMDIR, ZIP
+	}
+	body, err := from.Download(ctx, r)
+	if err != nil {
+		return Result{}, err
+	}
+	defer body.Close()
+	return write(body, to)
 }
 
 // Dir writes the files of a tar stream into dir, which it creates if needed.
@@ -73,6 +98,9 @@ func ZIP(r io.Reader, file string) (result Result, err error) {
 	return result, nil
 }
 
+// missingBytesMax is enough for the reasons of all studies of a disc.
+const missingBytesMax = 1 << 20
+
 // each passes on the files of a tar stream. It accepts only the names that an export has.
 func each(r io.Reader, write func(name string, content io.Reader) error) (result Result, err error) {
 	for in := tar.NewReader(r); ; {
@@ -90,10 +118,17 @@ func each(r io.Reader, write func(name string, content io.Reader) error) (result
 			}
 			continue
 		}
-		if err := write(header.Name, in); err != nil {
+		var content io.Reader = in
+		var missing strings.Builder
+		if header.Name == export.MissingText {
+			content = io.TeeReader(io.LimitReader(in, missingBytesMax), &missing)
+		}
+		if err := write(header.Name, content); err != nil {
 			return result, err
 		}
-		if header.Name != "DICOMDIR" && !isOfDisc(header.Name) {
+		if header.Name == export.MissingText {
+			result.Missing = strings.Join(strings.Fields(missing.String()), " ")
+		} else if header.Name != "DICOMDIR" && !isOfDisc(header.Name) {
 			result.Files++
 		}
 		if header.PAXRecords["comment"] == export.UncheckedComment {

@@ -7,9 +7,10 @@ import (
 
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 )
 
-// A disc has all of its studies or none, because a patient cannot tell what is missing.
+// A disc fails with any of its studies. Only a study in question is left out, and the disc says so.
 
 // checkDisc refuses a new batch that cannot become a disc.
 func (s *Service) checkDisc(ctx context.Context, h *head, list []*item) error {
@@ -20,12 +21,16 @@ func (s *Service) checkDisc(ctx context.Context, h *head, list []*item) error {
 		}
 		studies = append(studies, it.Study)
 	}
-	_, _, err := s.cfg.Exports.PlanDisc(ctx, h.delegate(), studies)
+	_, _, err := s.cfg.Exports.PlanDisc(ctx, h.delegate(), export.DiscRequest{Studies: studies, LeavesOut: true})
 	return err
 }
 
 func (d *download) writeDisc(ctx context.Context, named func(string)) error {
-	r, byStudy := export.DiscRequest{Content: d.head.content(), Language: d.head.Language}, map[string]*item{}
+	r, byStudy := export.DiscRequest{Content: d.head.content(), Language: d.head.Language, LeavesOut: true}, map[string]*item{}
+	r.Judged = func(study string, v verdict.Verdict) {
+		d.verdicts[byStudy[study].Number] = v
+		d.all.Add(v)
+	}
 	r.Check = func(study string) error {
 		return cmp.Or(d.goesOn(ctx, d.head), d.check(ctx, d.by, d.head, byStudy[study]))
 	}

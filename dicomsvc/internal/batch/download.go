@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -26,9 +28,9 @@ func partsOf(sizes []int) (ends []int) {
 }
 
 // WriteZIP streams one part of a download, counted from 1. named first gets its file name. Any node
-// can write a part, also a second time. A study is done only when its ZIP has ended. Errors: those
-// of Retry, ErrMalformed, and those of w.
-func (s *Service) WriteZIP(ctx context.Context, p catalog.Principal, id string, part int, w io.Writer, named func(string)) error {
+// can write a part, also a second time. A study is done only when its ZIP has ended. v gets the
+// verdict on the studies before the first byte. Errors: those of Retry, ErrMalformed, and those of w.
+func (s *Service) WriteZIP(ctx context.Context, p catalog.Principal, id string, part int, w io.Writer, named func(string), v *verdict.Verdict) error {
 	h, err := s.findOwn(ctx, p, id, Download)
 	if err != nil {
 		return err
@@ -39,7 +41,7 @@ func (s *Service) WriteZIP(ctx context.Context, p catalog.Principal, id string, 
 	if part < 1 || part > len(h.Parts) {
 		return invalid("give a part from 1 to %d", len(h.Parts))
 	}
-	d := &download{Service: s, head: h, by: p, client: w, held: map[int]int{}}
+	d := &download{Service: s, head: h, by: p, client: w, held: map[int]int{}, verdicts: map[int]verdict.Verdict{}, all: v}
 	if h.Disc {
 		err = d.writeDisc(ctx, named)
 		return cmp.Or(err, d.settle(context.WithoutCancel(ctx), err))
@@ -47,6 +49,7 @@ func (s *Service) WriteZIP(ctx context.Context, p catalog.Principal, id string, 
 	named(h.fileName(part))
 	d.bundle = s.cfg.Exports.NewBundle(d)
 	ends := append([]int{0}, h.Parts...)
+	err = d.foresee(ctx, ends[part-1]+1, ends[part])
 	for number := ends[part-1] + 1; number <= ends[part] && err == nil; number++ {
 		err = d.add(ctx, number)
 	}
@@ -77,11 +80,31 @@ type download struct {
 	clientErr error       // no study is to blame for it
 	written   []int       // the numbers of the studies in the ZIP
 	held      map[int]int // their held-back objects
+	verdicts  map[int]verdict.Verdict
+	all       *verdict.Verdict // of the whole ZIP
 }
 
 func (d *download) Write(p []byte) (n int, err error) {
 	n, d.clientErr = d.client.Write(p)
 	return n, d.clientErr
+}
+
+// foresee judges the studies from first to last, because the header leaves with the first of them.
+func (d *download) foresee(ctx context.Context, first, last int) error {
+	var studies []string
+	for number := first; number <= last; number++ {
+		it, err := items.Get(ctx, d.cfg.Catalog.Reader, itemKey(d.head.id, number))
+		if err != nil && !status.IsNotFound(err) {
+			return err
+		} else if err == nil && it.State != failed {
+			studies = append(studies, it.Study)
+		}
+	}
+	verdicts, err := d.cfg.Archive.Queries().JudgeEach(ctx, studies)
+	for _, v := range verdicts {
+		d.all.Add(v)
+	}
+	return err
 }
 
 // add writes a study, or notes why it is missing. Its error ends the ZIP.
@@ -95,7 +118,9 @@ func (d *download) add(ctx context.Context, number int) error {
 	}
 	check := func() error { return cmp.Or(d.goesOn(ctx, d.head), d.check(ctx, d.by, d.head, it)) }
 	if err = check(); err == nil {
-		d.held[number], err = d.bundle.Add(ctx, d.by, number, export.Request{Study: it.Study, Profile: d.head.Profile, Content: d.head.content()}, check)
+		r := export.Request{Study: it.Study, Profile: d.head.Profile, Content: d.head.content(), Verdict: new(verdict.Verdict)}
+		d.held[number], err = d.bundle.Add(ctx, d.by, number, r, check)
+		d.verdicts[number] = *r.Verdict
 	}
 	switch {
 	case err == nil:
@@ -122,7 +147,9 @@ func (d *download) settle(ctx context.Context, result error) error {
 		case err != nil:
 			return err
 		case result == nil:
-			it.end(d.held[number], nil)
+			if it.end(d.held[number], nil); d.verdicts[number].IsPart() {
+				it.State, it.Problem = partial, strings.TrimSpace(d.verdicts[number].Error()+" "+it.Problem)
+			}
 		case errors.Is(result, errCancelled):
 			it.State = cancelled
 		case it.State == active:

@@ -65,8 +65,8 @@ func (s *Service) Cancel(ctx context.Context, p catalog.Principal, id string) (P
 	})
 }
 
-// Retry lets the failed studies of a batch wait again. Each must still have the patient that it had
-// at the start. Errors: those of Cancel, and ErrConflict for a cancelled batch.
+// Retry lets the failed studies of a batch wait again, and the partial ones of a download. Each must
+// still have the patient that it had at the start. Errors: those of Cancel, and ErrConflict for a cancelled batch.
 func (s *Service) Retry(ctx context.Context, p catalog.Principal, id string) (Progress, error) {
 	h, err := s.findOwn(ctx, p, id, "")
 	if err != nil {
@@ -75,6 +75,13 @@ func (s *Service) Retry(ctx context.Context, p catalog.Principal, id string) (Pr
 	list, err := s.itemsIn(ctx, h, failed, studiesMax)
 	if err != nil {
 		return Progress{}, err
+	}
+	if h.Action == Download {
+		parts, err := s.itemsIn(ctx, h, partial, studiesMax)
+		if err != nil {
+			return Progress{}, err
+		}
+		list = append(list, parts...)
 	}
 	list = slices.DeleteFunc(list, func(it *item) bool { return it.Holder == nil })
 	for _, it := range list {

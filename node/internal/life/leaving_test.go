@@ -29,18 +29,19 @@ func (w *world) makeDisc() *study {
 	w.tell("A clerk makes a disc of %s and %s.", s, other)
 	w.eventually(func() {
 		a := w.ask(root, "GET /api/v1/disc?studies="+s.uid+","+other.uid, nil)
+		isMade := a.code == http.StatusOK || a.code == http.StatusPartialContent
 		isOne := w.group(s.chart())[other.chart()] && !s.doubted() && !other.doubted()
 		switch isPlain := isOne && !s.mixed() && !other.mixed() && !s.split && !other.split; {
-		case a.code == http.StatusOK && !isOne:
+		case isMade && !isOne:
 			fail("a disc mixes patients", "it has %s and %s", s, other)
-		case a.code != http.StatusOK && isPlain && !w.confused(s.person) && !w.confused(other.person):
+		case !isMade && isPlain && !w.confused(s.person) && !w.confused(other.person):
 			fail(lost, "the disc of %s and %s: %d %s", s, other, a.code, a.text)
 		}
 		for _, it := range append(s.items[:len(s.items):len(s.items)], other.items...) {
 			has, may := strings.Contains(a.text, it.token), it.leaves("final") && !it.rejected && !it.stray()
 			if has && !may {
 				fail("somebody gets what is not for them", "the disc has %s of %s", it.token, it.study)
-			} else if a.code == http.StatusOK && !has && may && it.about == nil {
+			} else if isMade && !has && may && it.about == nil {
 				fail(lost, "the disc lacks %s of %s", it.token, it.study)
 			}
 		}

@@ -177,7 +177,8 @@ function buttonsOf(b, newLinks, reload) {
   const buttons = [
     ...Array.from({ length: b.own ? b.parts ?? 0 : 0 }, (_, i) => zipLink(b, i + 1)),
     b.own && b.action === "share" && b.waiting > 0 && button(t("Create the links…"), askForLinks, { icon: "link" }),
-    b.own && b.failed > 0 && button(t("Retry the failed"), () => post("/api/v1/batches/{id}/retry", null, { path }).then(reload)),
+    b.own && (b.failed > 0 || b.action === "download" && b.partial > 0) &&
+      button(t("Retry the failed"), () => post("/api/v1/batches/{id}/retry", null, { path }).then(reload)),
     b.state !== "finished" && button(t("Cancel the batch"),
       () => post("/api/v1/batches/{id}/cancel", null, { path }).then(reload)),
   ];
