@@ -137,7 +137,7 @@ func (s *Service) walkForNewRule(ctx context.Context, saved catalog.Checked) (ca
 	if err != nil && !status.IsNotFound(err) {
 		return saved, err
 	}
-	if max(was, -was) >= setting.IdentityRuleVersion || !s.cfg.Catalog.Reached(catalog.EditionVerdicts) {
+	if max(was, -was) >= setting.IdentityRuleVersion || !s.cfg.Catalog.Reached(setting.IdentityRuleEdition) || s.cfg.Catalog.Restoring() {
 		return saved, nil
 	}
 	saved.Walk, saved.Study = catalog.WalkAfterUpgrade, ""

@@ -3,7 +3,10 @@ package setting
 import "osteon/raft/catalog"
 
 // IdentityRuleVersion is raised when the rule has become stricter. Each ring then checks its studies again.
-const IdentityRuleVersion = 1
+const IdentityRuleVersion = 2
+
+// IdentityRuleEdition is the edition from which every node has that rule. The check waits for it.
+const IdentityRuleEdition = 8
 
 // These settings need catalog.EditionVerdicts.
 var (

@@ -120,6 +120,8 @@ var (
 
 	namesUnreadable = level{0, leavesOpen, "the names are in two scripts, and no known reading fits"}
 	nameUnknown     = level{0, leavesOpen, "a name is missing or a placeholder"}
+	namesApart      = level{0, leavesOpen, "the names have no part in common"}
+	givenAlone      = level{0, leavesOpen, "a given name alone needs the same birth date"}
 	aliasEqual      = level{sameFrom, plain, "both have the same placeholder for a name"}
 	otherVisit      = level{0, leavesOpen, "the exams belong to different visits"}
 	otherGeneration = level{-12, conflict, "the names have different suffixes, such as JR and SR"}
@@ -170,7 +172,13 @@ func (r Rule) Compare(a, b Person) Comparison {
 	if sex == sexOther && m.given == givenEqual && x.whole == y.whole && born.weight >= bornFirst.weight {
 		sex = sexSlip
 	}
-	c := weigh(m.family, m.given, m.suffix, born, sex)
+	var gap level
+	if m.family == familyMissing && m.given == givenMissing {
+		gap = namesApart
+	} else if m.family == familyMissing && born != bornMissing && born.weight < bornFirst.weight {
+		gap = givenAlone
+	}
+	c := weigh(m.family, m.given, m.suffix, born, sex, gap)
 	if x.whole == y.whole && x.born == y.born && sex != sexOther {
 		c.Verdict, c.Conflicts = Same, false // nothing can tell them apart, however little they say
 	}

@@ -76,6 +76,14 @@ func TestVerdicts(t *testing.T) {
 		{"Βλάχου^Ευαγγελία|19650304|F", "VLACHOU^EVANGELIA|19650304|F", same},
 		{"ΠΑΠΑΣ^ΕΥΘΥΜΙΟΣ|19650304|M", "PAPAS^EFTHYMIOS|19650304|M", same},
 		{"BROWN^MARTA|19920410|F", "BROWN^M|19940410|F", open},
+		{"OSPREY|19530106", "^ISABELLA|19530106", open},
+		{"OSPREY|19530106|F", "^ISABELLA|19530106|F", open},
+		{"OSPREY|19530106", "OSPREY^ISABELLA|19530106", same},
+		{"^ISABELLA|19530106", "OSPREY^ISABELLA|19530106", same},
+		{"^ISABELLA|19530106", "OSPREY^ISABELLA|19530306", conflict},
+		{"^ISABELLA|19530106|F", "^ISABELLA|19530601|F", conflict},
+		{"^ISABELLA|19530101|F", "OSPREY^ISABELLA|19530306|F", open},
+		{"OSPREY^ISABELLA|19530106", "OSPREY^ISABELLA|19530306", same},
 		{"PHANTOM", "Phantom", same},
 	} {
 		for _, p := range [][2]string{{c[0], c[1]}, {c[1], c[0]}} {
