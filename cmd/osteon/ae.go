@@ -291,7 +291,7 @@ type aeMoreFlags struct {
 	ForeignPrefix  string `help:"With --issuer: send another hospital's patient who has no ID here as PREFIX, issuer, a dash and ID. Use it for a device that ignores issuers." placeholder:"PREFIX" kind:"id"`
 	KeepForeignIDs bool   `name:"keep-foreign-ids" help:"With --issuer: send other hospitals' studies as they are stored, without the patient's ID or issuer for this device."`
 
-	CorrectsOwn bool `help:"Serve what the device sends again within three days, if the pixels and the person stay the same. Default: quality control asks."`
+	CorrectsOwn bool `hidden:"" help:"No effect: every device corrects its own recent studies."`
 
 	UserRequired bool `help:"Require an authenticated user on each connection (DICOM user identity negotiation)."`
 
@@ -306,7 +306,6 @@ type aeMoreFlags struct {
 func (f aeMoreFlags) apply(w io.Writer, ae *config.AE) error {
 	ae.CommitmentTitle, ae.Notices, ae.Ack, ae.Degraded, ae.CharacterSet = f.CommitmentTitle, f.Notify, f.Ack, f.Degraded, f.CharacterSet
 	ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs = f.UserRequired, f.ForeignPrefix, f.KeepForeignIDs
-	ae.CorrectsOwn = f.CorrectsOwn
 	for _, key := range f.View {
 		ae.Views = addKey(ae.Views, key)
 	}
@@ -346,9 +345,6 @@ func printMore(w tableWriter, ae config.AE) {
 	lines := [][2]string{
 		{"commitment title", ae.CommitmentTitle}, {"is sent", strings.Join(ae.Notices, ", ")}, {"acknowledged when", ae.Ack},
 		{"without other sites", ae.Degraded}, {"character set", ae.CharacterSet}, {"foreign IDs begin with", ae.ForeignPrefix},
-	}
-	if ae.CorrectsOwn {
-		lines = append(lines, [2]string{"its resends", "correct its own recent studies"})
 	}
 	if ae.KeepForeignIDs {
 		lines = append(lines, [2]string{"foreign IDs", "stay as they are stored"})

@@ -118,12 +118,12 @@ func TestCorpus(t *testing.T) {
 	t.Cleanup(c.logWarnings)
 
 	c.stage("store, find and retrieve out of the journals", func(w *corpusWorker, s *corpusStudy) {
-		w.store(s, func(f *corpusFile) bool { return !f.isSecond() })
+		w.store(s, "TEST", func(f *corpusFile) bool { return !f.isSecond() })
 		w.check(s)
 	})
 	c.r.awaitApplied(c.r.nodes...)
 	c.stage("store further versions", func(w *corpusWorker, s *corpusStudy) {
-		w.store(s, (*corpusFile).isSecond)
+		w.store(s, "SECOND", (*corpusFile).isSecond) // the first sender would correct its own study
 	})
 	c.compareListing(files)
 	c.stage("offer what was refused by STOW-RS", (*corpusWorker).stowRefused)
@@ -390,7 +390,7 @@ func (c *corpusRun) others(s *corpusStudy) (finder, reader *testNode) {
 }
 
 // store sends the chosen files of a study over one association and notes what became of each.
-func (w *corpusWorker) store(s *corpusStudy, chosen func(*corpusFile) bool) {
+func (w *corpusWorker) store(s *corpusStudy, title string, chosen func(*corpusFile) bool) {
 	var files []*corpusFile
 	for _, f := range s.files {
 		if chosen(f) {
@@ -401,7 +401,7 @@ func (w *corpusWorker) store(s *corpusStudy, chosen func(*corpusFile) bool) {
 		return
 	}
 	contexts, _ := corpusContexts(files)
-	client, err := connect(w.ctx, w.r.nodes[s.home], contexts)
+	client, err := connectAs(w.ctx, w.r.nodes[s.home], title, contexts)
 	if err != nil {
 		w.t.Errorf("%s: associate: %v", files[0].path, err)
 		return

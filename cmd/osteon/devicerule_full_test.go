@@ -213,7 +213,7 @@ func TestDCMTKRuleKeepsWhatItDoesNotName(t *testing.T) {
 }
 
 func TestDCMTKRuleAndAResend(t *testing.T) {
-	s := newShift(t, "--corrects-own")
+	s := newShift(t, "")
 	s.rule("tidy", "--from", "CT1", "--set", "IssuerOfPatientID=N", "--replace", "AccessionNumber=/^0+//")
 	const own = "A1 SCANNER1 ROE^ANN 19700101 F"
 	pixels := []any{dicom.PixelData, []byte("same")}
@@ -228,7 +228,7 @@ func TestDCMTKRuleAndAResend(t *testing.T) {
 }
 
 func TestDCMTKRuleForANameAndAResend(t *testing.T) {
-	s := newShift(t, "--corrects-own")
+	s := newShift(t, "")
 	s.rule("title", "--from", "CT1", "--replace", "PatientName=/^DR //")
 	study := s.send(1, 1, annRoe, dicom.PatientName, "DR ROE^ANN")
 	s.awaitCorrections("title", 1)
@@ -240,7 +240,7 @@ func TestDCMTKRuleForANameAndAResend(t *testing.T) {
 }
 
 func TestDCMTKTrustedResendKeepsAFormerPatientsReportInQuestion(t *testing.T) {
-	s := newShift(t, "--corrects-own")
+	s := newShift(t, "")
 	study := s.send(1, 1, annRoe, dicom.AccessionNumber, "R1")
 	s.report("R1")
 	s.awaitReports(study, 1)

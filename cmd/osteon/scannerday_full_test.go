@@ -159,6 +159,7 @@ func TestDCMTKSendsACorrectedStudyAgain(t *testing.T) {
 	right := []any{dicom.Laterality, "R", dicom.StudyDescription, "KNEE R", dicom.AccessionNumber, "OLD"}
 	study := s.send(1, 300, annRoe, right...)
 	s.wantEverywhere(study, 300, dicom.Laterality, "R")
+	s.ahead.Add(int64(4 * 24 * time.Hour)) // a recent study would need no curator
 	s.send(1, 300, annRoe, dicom.Laterality, "L", dicom.StudyDescription, "KNEE L", dicom.AccessionNumber, "NEW")
 	q := s.awaitQuestions(1)[0]
 	s.says("qc show "+q.ID, "300 of this study", "Laterality R L", "AccessionNumber OLD NEW", "AE CT1")
@@ -226,7 +227,7 @@ func TestDCMTKGroupsTheOrderOfAStranger(t *testing.T) {
 }
 
 func TestDCMTKSendsOneImageOfASeriesAgain(t *testing.T) {
-	s := newShift(t, "--corrects-own")
+	s := newShift(t, "")
 	study := s.send(1, 4, annRoe, dicom.Laterality, "R")
 	s.send(1, 1, annRoe, dicom.Laterality, "L")
 	if made := s.resolve("serve"); len(made.Touched.Consequences.Warnings) != 1 {
@@ -238,7 +239,7 @@ func TestDCMTKSendsOneImageOfASeriesAgain(t *testing.T) {
 }
 
 func TestDCMTKSendsAStudyAgainAsAnotherPerson(t *testing.T) {
-	s := newShift(t, "--corrects-own")
+	s := newShift(t, "")
 	study := s.send(1, 3, annRoe)
 	s.send(1, 3, bobPoe)
 	s.awaitQuestions(1)
@@ -265,8 +266,8 @@ func TestDCMTKSendsAStudyAgainAsAnotherPerson(t *testing.T) {
 }
 
 func TestDCMTKCorrectsItsOwnStudies(t *testing.T) {
-	s := newShift(t, "--corrects-own")
-	s.does("ae add CT2 --from 127.0.0.1 --corrects-own")
+	s := newShift(t, "")
+	s.does("ae add CT2 --from 127.0.0.1 --corrects-own") // the flag of 1.0.0 is still accepted
 	var studies []string
 	for n := range 5 {
 		studies = append(studies, s.send(n+1, 2, annRoe, dicom.Laterality, "R"))

@@ -10,7 +10,7 @@
 //   - Requests that need two approvers: [Service.Request], [Service.Freeze].
 //
 // A [Worker] does the part that runs by itself. It enforces the retention rules, settles duplicates
-// that differ only in their encoding, serves the resends of trusted devices, completes the
+// that differ only in their encoding, serves the corrections of devices, completes the
 // attributes of old studies, and sends rejection notes to other archives.
 //
 // # Invariants and locking

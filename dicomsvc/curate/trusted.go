@@ -16,7 +16,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-// A trustee serves the resends of the devices that may correct their own studies.
+// A trustee serves the resends by which devices correct their own recent studies.
 type trustee struct {
 	service *Service
 	seen    map[string]sighting // by study
@@ -30,15 +30,13 @@ type sighting struct {
 }
 
 func (t *trustee) run(ctx context.Context) {
-	t.service.cfg.Ring.Run(ctx, job.Job{Name: "serve the resends of trusted devices", Owner: job.Leader, Every: resendTick, Step: t.step})
+	t.service.cfg.Ring.Run(ctx, job.Job{Name: "serve the corrections of devices", Owner: job.Leader, Every: resendTick, Step: t.step})
 }
 
 // step judges each resend once, as soon as a tick has passed without a further version.
 func (t *trustee) step(ctx context.Context) error {
 	s := t.service
-	all := s.cfg.Guard.Directory().All
-	if all == nil || !slices.ContainsFunc(all(), func(ae catalog.AE) bool { return ae.CorrectsOwn }) {
-		clear(t.seen)
+	if !s.catalog.Reached(catalog.EditionVerdicts) {
 		return nil
 	}
 	studies, err := catalog.ResentStudies(ctx, s.catalog)
@@ -75,11 +73,12 @@ func (t *trustee) try(ctx context.Context, r Resend) error {
 	if err != nil {
 		return err
 	}
-	sender, _ := s.cfg.Guard.Directory().Lookup(pairs[0].now.Instance.CallingAE)
+	sender := pairs[0].now.Instance.CallingAE // an import and STOW-RS name no device
 	study, err := s.catalog.Study(ctx, pairs[0].item.StudyInstanceUID)
-	if !sender.CorrectsOwn || err != nil || slices.ContainsFunc(pairs, func(p pair) bool {
-		return p.was == nil || p.isRenamed || p.was.Instance.CallingAE != sender.Title || p.now.Instance.CallingAE != sender.Title ||
-			!p.now.Instance.ReceivedAt.After(p.was.Instance.ReceivedAt) || p.item.At.Sub(study.First) > trustedFor
+	if sender == "" || err != nil || slices.ContainsFunc(pairs, func(p pair) bool {
+		return p.was == nil || p.isRenamed || p.was.Instance.CallingAE != sender || p.now.Instance.CallingAE != sender ||
+			!p.now.Instance.ReceivedAt.After(p.was.Instance.ReceivedAt) || p.item.At.Sub(study.First) > trustedFor ||
+			p.now.Instance.ReceivedAt.Sub(p.was.Instance.ReceivedAt) > trustedFor // a restore makes every study new
 	}) {
 		return decisionError(err)
 	}
@@ -93,11 +92,11 @@ func (t *trustee) try(ctx context.Context, r Resend) error {
 			return err
 		}
 	}
-	d, err := r.decision(ctx, AnswerServe, catalog.ResendReason+sender.Title+", which may correct its own studies")
+	d, err := r.decision(ctx, AnswerServe, catalog.ResendReason+sender+", which has corrected its own study")
 	if err == nil && (d.move != nil || slices.ContainsFunc(d.with, func(c catalog.Correction) bool { return c.Kind == catalog.CorrectStudy })) {
 		var first catalog.Instance // a device that only added to a study does not speak for it
 		first, err = catalog.FirstArrival(ctx, s.catalog.Reader, study.StudyInstanceUID)
-		d.isPlain = d.isPlain && first.CallingAE == sender.Title
+		d.isPlain = d.isPlain && first.CallingAE == sender
 	}
 	if d.isPlain && err == nil {
 		_, err = s.Correct(ctx, r.who, d)

@@ -49,7 +49,7 @@ type AE struct {
 	ForeignPrefix string `yaml:"foreign_prefix" json:"foreign_prefix,omitempty"`
 	// KeepForeignIDs: it gets the studies of other issuers as they are stored.
 	KeepForeignIDs bool `yaml:"keep_foreign_ids" json:"keep_foreign_ids,omitempty"`
-	// CorrectsOwn: its resends of its own recent studies are served without a question.
+	// CorrectsOwn is accepted and has no effect, because every device corrects its own recent studies.
 	CorrectsOwn bool `yaml:"corrects_own" json:"corrects_own,omitempty"`
 	// Views are which studies it finds and retrieves. Default: all.
 	Views []AEView `yaml:"views" json:"views,omitempty"`

@@ -71,7 +71,6 @@ func (ae AE) checkPrefix() error {
 // extend brings what the later layouts of the record hold into it.
 func (ae AE) extend(r *catalog.AE, f *faults) {
 	r.UserRequired, r.ForeignPrefix, r.KeepsForeignIDs = ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs
-	r.CorrectsOwn = ae.CorrectsOwn
 	f.add("foreign_prefix", ae.checkPrefix())
 	r.CommitmentTitle, r.CharacterSet = ae.CommitmentTitle, ae.CharacterSet
 	if ae.CommitmentTitle != "" {
@@ -195,7 +194,6 @@ func FormatViewKeys(keys []catalog.Key) (texts []string) {
 // extended shows what the later layouts of a record hold.
 func (ae *AE) extended(r catalog.AE) {
 	ae.UserRequired, ae.ForeignPrefix, ae.KeepForeignIDs = r.UserRequired, r.ForeignPrefix, r.KeepsForeignIDs
-	ae.CorrectsOwn = r.CorrectsOwn
 	ae.CommitmentTitle, ae.CharacterSet = r.CommitmentTitle, r.CharacterSet
 	for i, word := range notices {
 		if r.Notices&(1<<i) != 0 {

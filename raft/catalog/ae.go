@@ -129,7 +129,7 @@ type AE struct {
 	// that ID if the person has none of its issuer. KeepsForeignIDs turns all this off. Both need edition 7.
 	ForeignPrefix   string
 	KeepsForeignIDs bool
-	// CorrectsOwn lets its resends of its own recent studies count without a curator. It needs edition 7.
+	// CorrectsOwn has no effect, because every device corrects its own studies. Rows of edition 7 have it.
 	CorrectsOwn bool
 }
 

@@ -58,7 +58,7 @@ func (r *record) ownSet() []byte {
 	return r.edited
 }
 
-// These begin the reasons of the corrections that a device's rule, or a trusted device's resend, causes.
+// These begin the reasons of the corrections that a device's rule, or its resend, causes.
 const (
 	RuleReason   = "device rule "
 	ResendReason = "sent again by "

@@ -181,7 +181,7 @@ settings:
   aes[].tls.names: A certificate from one of those CAs must carry one of these names.
   aes[].user_required: The AE must identify a user by password, token, Kerberos ticket, SAML assertion or JSON Web Token.
   aes[].foreign_prefix: Begins the ID under which the AE [gets another issuer's patient](guide/merger.md#what-a-device-gets) who has no ID of its own issuer.
-  aes[].corrects_own: The AE's resends of its own recent studies are served without a question.
+  aes[].corrects_own: No effect. Every device corrects its own recent studies.
   aes[].keep_foreign_ids: The AE gets the studies of other issuers as they are stored.
   aes[].views[].alias: The called title to which this view applies.
   aes[].views[].keys: The AE finds and retrieves only studies that match all of these `KEYWORD=VALUE` conditions. Matching is as in C-FIND; a backslash separates alternative values.

@@ -91,19 +91,23 @@ func (w *world) scanGrouped() *study {
 }
 
 // sendAgain has a scanner send the images of a study again, with a new description or as another person.
-// Only the second hospital's scanner may correct its own studies.
+// The ring serves the same person's images by itself, unless they are old or have other pixels.
 func (w *world) sendAgain() *study {
 	s := one(w, w.stored(func(s *study) bool {
 		return s.items[0].sent != nil && !s.split && !s.mixed() && !s.doubted() && !s.person.erased
 	}))
 	description, isStranger := fmt.Sprint("TAKE", w.next()), w.dice.IntN(4) == 0
-	w.tell("%s is sent again as %s; as a stranger: %t.", s, description, isStranger)
+	isRetaken := w.coin()
+	w.tell("%s is sent again as %s; as a stranger: %t; with other pixels: %t.", s, description, isStranger, isRetaken)
 	for _, it := range where(s.items, func(it *item) bool { return it.sent != nil && !it.rejected }) {
 		file := must(dicom.Decode(it.sent, dicom.ExplicitVRLittleEndian, dicom.Limits{}))
 		if file.SetStrings(dicom.StudyDescription, description); isStranger {
 			file.SetStrings(dicom.PatientName, stranger.name())
 			file.SetStrings(dicom.PatientBirthDate, stranger.born)
 			file.SetStrings(dicom.PatientID, "S1")
+		}
+		if isRetaken {
+			file.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OB, Value: fmt.Appendf(nil, "%s x%06d", it.token, w.next())})
 		}
 		if got := w.storeAs(it.sender, file); got != 0xB000 {
 			fail("care stops", "the resend is answered with %04X", got)
@@ -113,7 +117,7 @@ func (w *world) sendAgain() *study {
 	asked := func() []question {
 		return where(w.questions(), func(q question) bool { return q.Study == s.uid && q.Doubt == nil })
 	}
-	isTrusted := s.items[0].sender == hospitals[1] && !isStranger
+	isTrusted := !isRetaken && !isStranger
 	for i := 0; i < 20 && isTrusted && len(asked()) > 0; i++ {
 		time.Sleep(time.Second)
 	}

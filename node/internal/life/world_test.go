@@ -206,7 +206,7 @@ func (w *world) setUp() {
 }
 
 func (w *world) register(title, issuer string) {
-	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true, "corrects_own": title == hospitals[1]}
+	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true}
 	if issuer != "" {
 		ae["foreign_prefix"] = "X"
 	}

@@ -289,7 +289,6 @@ function compatibilityEditor(ae) {
   const [issuer, prefix, charset, reportAddress, reportTitle] = [ae.issuer, ae.foreign_prefix, ae.character_set,
     ae.commitment, ae.commitment_title].map((value) => input({ value }));
   const keeps = checkbox(ae.keep_foreign_ids);
-  const corrects = checkbox(ae.corrects_own);
   const aliases = linesInput(ae.aliases);
   const ack = select(Object.entries(ackPolicies), ae.ack);
   const degraded = select(Object.entries(degradedPolicies), ae.degraded);
@@ -303,11 +302,9 @@ function compatibilityEditor(ae) {
       field("An image is confirmed", ack),
       field("While no other site answers", degraded),
       field("Other titles it may call", aliases, "Such as the title of your former archive, one on each line.")),
-    choice("Send other hospitals' studies unchanged", keeps, "Only for a device that files by ID and issuer."),
-    choice("Let it correct its own recent studies", corrects,
-      "What it sends again within three days counts at once, if the pixels and the person stay the same.")),
+    choice("Send other hospitals' studies unchanged", keeps, "Only for a device that files by ID and issuer.")),
     read: () => ({
-      foreign_prefix: prefix.value.trim(), keep_foreign_ids: keeps.checked, corrects_own: corrects.checked,
+      foreign_prefix: prefix.value.trim(), keep_foreign_ids: keeps.checked,
       issuer: issuer.value.trim(), character_set: charset.value.trim(), aliases: valuesOf(aliases),
       commitment: reportAddress.value.trim(), commitment_title: reportTitle.value.trim(),
       ack: ack.value, degraded: degraded.value,

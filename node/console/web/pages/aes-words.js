@@ -116,7 +116,6 @@ export function settingsOf(ae) {
     ["Issuer of patient IDs", ae.issuer ?? ""],
     ["Prefix for foreign IDs", ae.foreign_prefix ?? ""],
     ["Gets other hospitals' studies unchanged", ae.keep_foreign_ids ? "Yes" : ""],
-    ["Corrects its own recent studies", ae.corrects_own ? "Yes" : ""],
     ["Character set", ae.character_set ?? ""],
     ["Address for commitment reports", ae.commitment ?? ""],
     ["AE title for commitment reports", ae.commitment_title ?? ""],
