@@ -97,14 +97,13 @@ func printStudyQuestion(w io.Writer, q admin.Question) {
 		if n := len(q.Descriptions[0].Studies); n > 1 {
 			keep, alike = fmt.Sprintf("all %d studies with this description belong to the patient who has the ID, and take their name", n), " --alike"
 		}
-		if len(q.Descriptions) > 1 && !slices.ContainsFunc(q.Descriptions, func(d admin.Description) bool { return !d.InQuestion }) {
-			keep += "; if Osteon knows no such patient, this description becomes the patient's"
-		}
 	}
 	printConsequences(w, q.Consequences)
 	printAnswer(w, q, "keep", keep)
 	if q.Kind == "order" {
 		printAnswer(w, q, "serve", "it belongs to the order's patient")
+	} else if len(q.Answers) > 1 {
+		printAnswer(w, q, "serve", "the known patient loses the ID, and their studies stay in question")
 	}
 	fmt.Fprintf(w, "next      osteon study move %s --patient ID%s --reason TEXT (it belongs to somebody else)\n", q.Study, alike)
 }
@@ -127,7 +126,17 @@ func printDifferences(w io.Writer, q admin.Question, served, other string) {
 	}
 }
 
-func printAnswer(w io.Writer, q admin.Question, answer, meaning string) {
+// printAnswer names the person whom an answer gives the images. It leaves out an answer that does not fit.
+func printAnswer(w io.Writer, q admin.Question, answer curate.Answer, meaning string) {
+	if i := slices.IndexFunc(q.Answers, func(o curate.Outcome) bool { return o.Answer == answer }); i >= 0 {
+		person := q.Answers[i].Text
+		if born := q.Answers[i].BirthDate; born != "" {
+			person += ", born " + born
+		}
+		meaning = term.Escape(person) + ": " + meaning
+	} else if len(q.Answers) > 0 {
+		return
+	}
 	fmt.Fprintf(w, "next      osteon qc resolve %s %s --reason TEXT (%s)\n", q.ID, answer, meaning)
 }
 
@@ -135,7 +144,7 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 type qcResolveCmd struct {
 	ID     string `arg:"" help:"ID of the question, as shown by osteon qc list."`
-	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances. For a question about a study, keep: it belongs to the patient who has its ID; serve: to its order's patient. For a question about patients, link: they are one person; apply: the HL7 message is right; keep: change nothing." enum:"keep,serve,both,link,apply"`
+	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances. For a question about a study, keep: it belongs to the known patient of its ID; serve: to its order's patient, or the ID is this study's person's. osteon qc show names the person of each answer. For a question about patients, link: they are one person; apply: the HL7 message is right; keep: change nothing." enum:"keep,serve,both,link,apply"`
 	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 

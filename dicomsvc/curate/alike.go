@@ -81,10 +81,16 @@ func (m mover) decide(ctx context.Context, c *access.Call, d *Decision) error {
 	if d.move != nil || len(d.with) > 0 {
 		propose = m.decideAll
 	}
-	if err := propose(ctx, c.Who, commands...); err != nil || was.Patient.ID == "" || was.Patient == move.To {
+	if err := propose(ctx, c.Who, commands...); err != nil || was.Patient.ID == "" {
 		return err
 	}
-	if err := m.cfg.Identities.Vacated(ctx, was.Patient); err != nil {
+	var err error
+	if was.Patient != move.To {
+		err = m.cfg.Identities.Vacated(ctx, was.Patient)
+	} else if was.Doubt.Kind == catalog.QCIdentity { // the answer has said who has the ID
+		_, err = m.cfg.Identities.Screen(ctx, move.Study)
+	}
+	if err != nil {
 		m.cfg.Log.Warn("the studies that a move has left behind stay in question; answer them with osteon qc list", "err", err)
 	}
 	return nil

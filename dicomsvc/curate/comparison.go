@@ -32,6 +32,11 @@ func (c comparison) of(ctx context.Context, study string) ([]Difference, error) 
 	if v.Kind == catalog.QCMove {
 		return c.ofMove(ctx, v)
 	}
+	if holder, err := firstHolder(ctx, c.service, v); err != nil {
+		return nil, err
+	} else if holder != nil && v.Kind == catalog.QCIdentity {
+		v.Traits = holder.Own
+	}
 	against, err := c.withinLimits(ctx, v.Claim, person{v.Patient, v.Traits})
 	return sideBySide(person{v.Claim.Named, v.Claim.Own}, against), err
 }

@@ -26,18 +26,26 @@ func (s *Service) verdict(ctx context.Context, study string) (identity.Verdict, 
 
 // settleStudy turns an answer into a move, because a person's move is what ends a doubt.
 func (s *Service) settleStudy(ctx context.Context, d *Decision, item catalog.QCItem, answer Answer) error {
-	if err := s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), ""); err != nil {
-		return err
-	}
 	v, err := s.verdict(ctx, item.StudyInstanceUID)
 	d.Kind, d.Study, d.QC, d.Version = catalog.MoveStudy, item.StudyInstanceUID, 0, catalog.VersionID{}
+	if err != nil {
+		return err
+	}
 	traits := v.Traits
+	holder, err := firstHolder(ctx, s, v)
+	isRival := holder != nil && holder.Own != v.Claim.Own
 	switch {
 	case err != nil:
 		return err
+	case isRival && answer == AnswerKeep:
+		study, err := s.catalog.Study(ctx, holder.Doubt.Study)
+		if err == nil {
+			d.To, d.PatientAttributes, d.Alike = v.Claim.Patient, study.PatientAttributes, item.Kind == catalog.QCIdentity
+		}
+		return decisionError(err)
 	case v.Kind == catalog.QCMove && v.Claim.Patient.ID == "":
 		return fmt.Errorf("%w: the study has no patient; give it one with osteon study move, or undo the earlier move with osteon qc undo", status.ErrConflict)
-	case answer == AnswerKeep:
+	case answer == AnswerKeep, isRival && answer == AnswerServe && item.Kind == catalog.QCIdentity:
 		d.To, traits, d.Alike = v.Claim.Patient, v.Claim.Filed, item.Kind == catalog.QCIdentity
 	case answer == AnswerServe && v.Kind == catalog.QCOrder && v.Patient.ID != "":
 		d.To = v.Patient
@@ -56,6 +64,34 @@ func (s *Service) settleStudy(ctx context.Context, d *Decision, item catalog.QCI
 		d.PatientAttributes, err = encodeTraits(traits)
 	}
 	return err
+}
+
+// firstHolder returns the known patient of a contested ID: the description that came first. It returns
+// nil if the registry or an accepted study says who has the ID.
+func firstHolder(ctx context.Context, s *Service, v identity.Verdict) (*catalog.Claim, error) {
+	if v.Kind == catalog.QCMove {
+		return nil, nil
+	}
+	if _, err := s.acceptedPatient(ctx, v.Claim.Patient); !status.IsNotFound(err) {
+		return nil, err
+	}
+	claims, err := s.catalog.Claims(ctx, v.Claim.Patient)
+	rule := catalog.RuleOf(s.catalog)
+	claims = slices.DeleteFunc(claims, func(c catalog.Claim) bool {
+		return c.Doubt.Study != v.Claim.Doubt.Study && c.Doubt.Kind != catalog.QCIdentity || c.Named != c.Patient || !rule.Knows(c.Own)
+	})
+	if len(claims) == 0 {
+		return nil, err
+	}
+	return new(slices.MinFunc(claims, func(a, b catalog.Claim) int { return a.First.Compare(b.First) })), err
+}
+
+// isAnothersID reports whether an accepted study, apart from one, shows that somebody else has a person's ID.
+func isAnothersID(ctx context.Context, c *catalog.Reader, except string, who person) (bool, error) {
+	claims, err := c.Claims(ctx, who.PatientKey)
+	return slices.ContainsFunc(claims, func(other catalog.Claim) bool {
+		return other.Doubt.Study != except && accepted(other) && catalog.RuleOf(c).Conflict(other.Filed, who.Traits)
+	}), err
 }
 
 func encodeTraits(t catalog.Traits) ([]byte, error) {

@@ -78,11 +78,21 @@ func DecisionFor(ctx context.Context, s *Service, p catalog.Principal, item cata
 }
 
 // answer returns the correction for a question. It uses the versions of r only if that is about one.
-func (r Resend) answer(ctx context.Context, item catalog.QCItem, answer Answer, why string) (d Decision, err error) {
+func (r Resend) answer(ctx context.Context, item catalog.QCItem, answer Answer, why string) (Decision, error) {
 	s := r.service
-	if err := s.authorizeQuestion(ctx, r.who, item); err != nil {
-		return d, err
+	err := s.authorizeQuestion(ctx, r.who, item)
+	if err == nil && (item.Kind.OfStudy() || item.Kind == catalog.QCPatient) { // the study may have been given to somebody else
+		err = s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), "")
 	}
+	if err != nil {
+		return Decision{}, err
+	}
+	return r.decide(ctx, item, answer, why)
+}
+
+// decide is answer by the local catalog, which needs no quorum.
+func (r Resend) decide(ctx context.Context, item catalog.QCItem, answer Answer, why string) (d Decision, err error) {
+	s := r.service
 	d = Decision{New: true, Correction: catalog.Correction{Version: item.Version, QC: item.Kind, Why: why}}
 	switch {
 	case answer != AnswerKeep && answer != AnswerServe && answer != AnswerBoth:
@@ -116,9 +126,6 @@ func (s *Service) Discard(ctx context.Context, p catalog.Principal, item catalog
 
 // settlePatient makes a decision of an answer about whose a study is.
 func (s *Service) settlePatient(ctx context.Context, d *Decision, item catalog.QCItem, answer Answer) error {
-	if err := s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), ""); err != nil { // the study may have been given to somebody else
-		return err
-	}
 	shown, err := s.catalog.Shown(ctx, item.Version)
 	if err != nil {
 		return decisionError(err)
@@ -144,7 +151,14 @@ func (s *Service) settlePatient(ctx context.Context, d *Decision, item catalog.Q
 		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
 	d.To = shown.Instance.PatientKey
-	if d.PatientAttributes, err = facts.Patient.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil || answer == AnswerServe {
+	if d.PatientAttributes, err = facts.Patient.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil {
+		return err
+	}
+	if answer == AnswerServe {
+		isTaken, err := isAnothersID(ctx, s.catalog.Reader, d.Study, person{d.To, catalog.TraitsIn(facts.Patient)})
+		if isTaken {
+			err = fmt.Errorf("%w: another person has this object's Patient ID; give the study to its patient with osteon study move", status.ErrConflict)
+		}
 		return err
 	}
 	// All of the series goes with it; one that mixes patients cannot be told apart so.

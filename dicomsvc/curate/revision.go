@@ -274,7 +274,7 @@ func (v *revision) refuseFormerPatient(ctx context.Context, uid string) error {
 func (v *revision) isWhollyOf(ctx context.Context, study string, to person) (bool, error) {
 	c := v.service.catalog
 	refs, err1 := catalog.OrderRefsOf(ctx, c.Reader, study)
-	claims, err2 := c.Claims(ctx, to.PatientKey)
+	isTaken, err2 := isAnothersID(ctx, c.Reader, study, to)
 	series, err3 := v.service.matchesOf(ctx, c.Reader, catalog.LevelSeries, study)
 	isWhole := refs.Images > 0
 	err4 := v.eachKept(ctx, study, "", func(in catalog.Shown) (bool, error) {
@@ -283,7 +283,5 @@ func (v *revision) isWhollyOf(ctx context.Context, study string, to person) (boo
 		})
 		return isWhole, nil
 	})
-	return isWhole && !slices.ContainsFunc(claims, func(other catalog.Claim) bool {
-		return other.Doubt.Study != study && accepted(other) && catalog.RuleOf(c).Conflict(other.Filed, to.Traits)
-	}), cmp.Or(err1, err2, err3, err4)
+	return isWhole && !isTaken, cmp.Or(err1, err2, err3, err4)
 }

@@ -98,6 +98,8 @@ type Question struct {
 	Why string `json:"why,omitempty"`
 	// Differences are in the answer about one question.
 	Differences []curate.Difference `json:"differences,omitempty"`
+	// Answers come with Differences if the question is about whose images are. They are those that fit.
+	Answers []curate.Outcome `json:"answers,omitempty"`
 	// Consequences come with Differences if an answer can change a study.
 	Consequences *curate.Consequences `json:"consequences,omitempty"`
 	// Descriptions groups the studies under the Patient ID by what they say. It is in a search, and in the
@@ -347,7 +349,9 @@ func (h *correctionAPI) showQuestion(c call) (Question, error) {
 	}
 	h.trail.addRecipients(c.ctx, q.Consequences)
 	if !item.Kind.IsResend() {
-		q.Differences, err = h.curate.Differences(c.ctx, c.by, item)
+		if q.Differences, err = h.curate.Differences(c.ctx, c.by, item); err == nil {
+			q.Answers, err = curate.Outcomes(c.ctx, h.curate, c.by, item)
+		}
 		return q, err
 	}
 	resend, err := curate.ResendOf(c.ctx, h.curate, c.by, item)

@@ -187,6 +187,7 @@ test("quality control shows two versions side by side and takes an answer", asyn
     id: "mixed", kind: "patient", study: first.uid, differences: [
       { Keyword: "PatientName", Served: "Okafor^Ada", Other: "Roe^Rita" },
       { Keyword: "PatientID", Served: "Q1", Other: "R2" }],
+    answers: [{ answer: "serve", text: "R2 is Rita Roe", id: "R2", issuer: "", name: "Roe^Rita", birth_date: "", sex: "" }],
   } }));
   await visit(page, "/qc?id=mixed");
   await click(page, "This image's patient is right");

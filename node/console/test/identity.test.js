@@ -123,10 +123,10 @@ test("a curator keeps a doubted study, undoes that, and moves it", async (t) => 
   assert.match(await ring.osteon(["qc", "show", id]), /Roe\^Richard +Doe\^Jane.* keep .*study move/s);
   const page = await open(t, `/qc?id=${id}`);
   await heading(page, "Two people under one ID");
-  assert.deepEqual(await page.locator(".answers button").allTextContents(), ["The patient ID is right", "Move the study…"]);
+  assert.deepEqual(await page.locator(".answers button").allTextContents(), ["4711 is Jane Doe", "Move the study…"]);
   await checkAccessible(page);
   await shot(page, "identity-question");
-  await click(page, "The patient ID is right");
+  await click(page, "4711 is Jane Doe");
   await confirm(page, "Confirm");
   assert.equal(await warning(page, `studies/${doubted.uid}/metadata`), "");
   await visit(page, "/corrections");

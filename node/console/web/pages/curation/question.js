@@ -43,6 +43,9 @@ const versionAnswers = [
 /** @type {Kind["answers"][number]} */
 const keepStudy = ["keep", "The patient ID is right",
   "The studies with this description belong to the patient who has the ID, and take their name and details."];
+/** @type {Kind["answers"][number]} */
+const takeID = ["serve", "This study's patient has the ID",
+  "The studies with this description keep their name. The known patient loses the ID, and their studies stay in question."];
 const meanwhile = "Staff see it with a warning. Patients and links do not get it. Whose is it?";
 
 /** @type {Record<string, Kind>} */
@@ -154,8 +157,8 @@ export function questionPage(id, signal) {
       card({ title: kind.columns[0] ? "What differs" : "What arrived" }, differences(question, kind)),
       question.kind === "identity" && card({ title: "Studies under this ID" }, descriptionTable(question)),
       h("h2", null, "Your answer"),
-      h("div", { class: "grid answers" }, kind.answers.filter(([answer]) => may(actionOf[answer]))
-        .map(([answer, label, effect]) => card({}, h("p", null, effect),
+      h("div", { class: "grid answers" }, answersOf(question, kind).filter(([answer]) => may(actionOf[answer]))
+        .map(([answer, label, effect]) => card({}, h("p", null, effect), outcome(question, answer),
           button(label, () => decide(question, answer, label,
             [h("p", null, effect), subject(question, answer, studies), differences(question, kind)]),
             { kind: answer === "discard" ? "danger" : "" }))),
@@ -163,6 +166,32 @@ export function questionPage(id, signal) {
     ];
   });
   return [header, body];
+}
+
+/**
+ * @param {Question} question
+ * @param {Kind} kind
+ * @returns {Kind["answers"]} those that fit; an answer about an ID is labelled with its person
+ */
+function answersOf({ kind: name, answers: fitting }, kind) {
+  if (!fitting) return kind.answers;
+  const isIdentity = name === "identity";
+  return (isIdentity ? [keepStudy, takeID] : kind.answers).flatMap(([answer, label, effect]) => {
+    const text = fitting.find((one) => one.answer === answer)?.text;
+    return text ? [[answer, isIdentity ? text : label, effect]] : [];
+  });
+}
+
+/**
+ * @param {Question} question
+ * @param {Answer} answer
+ * @returns {Content} the person whom an answer gives the images
+ */
+function outcome({ answers }, answer) {
+  const to = answers?.find((one) => one.answer === answer);
+  return to && facts([["The images then belong to", h("strong", null, [
+    nameOf(to.name), to.id && patientLabel(patientKey(to.id, to.issuer)), dicomDate(to.birth_date), sexOf(to.sex),
+  ].filter(Boolean).join(" · "))]]);
 }
 
 /**
@@ -284,27 +313,12 @@ function marked(keyword, value, counterpart) {
 function subject(question, answer, studies) {
   const study = studies.get(question.study);
   const first = question.servedStudy !== question.study && studies.get(question.servedStudy);
-  const moves = ["patient", "order"].includes(question.kind) && answer !== "keep";
   return [
     study ? studyFacts(study) : facts([["Study Instance UID", h("code", null, question.study)]]),
     first && facts([["First version is in",
       `${studyLabel(first)} of ${nameOf(first.patient_name)} · ${patientLabel(first.patient)}`]]),
-    moves && study && facts([[answer === "serve" ? "The study moves to" : "The series moves to",
-      h("strong", null, namedPatient(question, study))]]),
+    outcome(question, answer),
   ];
-}
-
-/**
- * @param {Question} question
- * @param {Summary} study supplies the attributes that do not differ
- * @returns {string} the patient whom the image in question, or the order, names
- */
-function namedPatient({ differences }, study) {
-  /** @param {string} keyword */
-  const own = (keyword) => differences?.find(({ Keyword }) => Keyword === keyword)?.Other;
-  const [id, issuer] = study.patient.split("^^^");
-  const key = patientKey(own("PatientID") ?? id, own("IssuerOfPatientID") ?? issuer);
-  return `${nameOf(own("PatientName") ?? study.patient_name)} · ${patientLabel(key)}`;
 }
 
 /**
