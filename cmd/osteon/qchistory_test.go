@@ -62,7 +62,8 @@ func TestBulkUndoUndoesExactlyThePreview(t *testing.T) {
 	if after := c.decisions(); after != before {
 		t.Fatalf("previews changed\n%s\nto\n%s", before, after)
 	}
-	c.says("qc undo 3 --why x", "undone")
+	c.failsWith(exitFailed, "qc undo 3 --why x", "the later correction 4")
+	c.says("qc undo 4 --why x", "undone")
 	c.failsWith(exitFailed, stale, "repeat the dry run")
 	undo := c.confirmedUndo("--since "+between, 2)
 	c.says("study correct 2.25.1000004 --set StudyDescription=Later --why x", "Changed")

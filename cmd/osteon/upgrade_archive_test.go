@@ -91,6 +91,18 @@ func oldDecisions(old *upgradeSide) upgradeChecks {
 	}}
 }
 
+// oldRejectedValues rejects the image that gave its study the accession number.
+func oldRejectedValues(old *upgradeSide) upgradeChecks {
+	wrong := old.storeImage(7400, dicom.AccessionNumber, "WRONG7400")
+	old.storeImage(7400, dicom.AccessionNumber, "RIGHT7400", dicom.SOPInstanceUID, wrong.uid+".2")
+	old.command("study", "reject", wrong.study, "--instance", wrong.uid, "--for", "safety")
+	return upgradeChecks{upgraded: func(now *upgradeSide) {
+		now.await("the shown image's number finds the study", func() bool {
+			return strings.Contains(now.command("study", "list", "--accession", "RIGHT7400"), wrong.study)
+		})
+	}}
+}
+
 // oldBench lets the new bench verify what the old bench stored.
 func oldBench(old *upgradeSide) upgradeChecks {
 	bench := func(s *upgradeSide, args ...string) {

@@ -39,6 +39,7 @@ var upgradeParts = []upgradePart{
 
 	{"migration", 5, oldMigration},
 	{"corrections and holds", 4, oldDecisions},
+	{"values of a rejected image", 4, oldRejectedValues},
 	{"rescue", 4, oldDisks},
 	{"continuous backup", 5, oldRecoveryKey},
 	{"dense packs", 6, oldDensePacks},

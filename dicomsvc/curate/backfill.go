@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -29,8 +28,9 @@ const (
 )
 
 // backfill gives the studies that were stored before edition 5 the attributes that their first object
-// lacked. The ring's leader reads the headers of their instances, once. The catalog records the
-// progress, so another leader or a restarted one continues from there.
+// lacked. From those stored before edition 8 it takes the values of objects that they no longer show.
+// The ring's leader reads the headers, once. The catalog records the progress, so another leader or a
+// restarted one continues from there.
 type backfill struct {
 	service *Service
 	finder  *query.Finder
@@ -50,11 +50,12 @@ func (b backfill) run(ctx context.Context) {
 	defer jobs.Forget(backfillJob)
 	var notBefore time.Time
 	for range s.cfg.Ring.SettledTicks(ctx, backfillTick) {
+		isLast := s.catalog.Reached(catalog.EditionRedescribe) // that edition begins the last walk
 		review, err := s.catalog.Review(ctx, "", 1)
-		switch {
-		case err == nil && review.Begun && !review.Walking && len(review.Next) == 0:
+		switch isIdle := err == nil && !review.Walking && len(review.Next) == 0; {
+		case isIdle && review.Begun && isLast:
 			return
-		case err == nil && !review.Begun, !s.cfg.Ring.Leads():
+		case isIdle, !s.cfg.Ring.Leads():
 			jobs.Forget(backfillJob)
 			continue
 		case s.cfg.Now().Before(notBefore):
@@ -90,7 +91,7 @@ func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
 		}
 		var progress []catalog.Command
 		for _, study := range review.Next {
-			err := p.study(ctx, study)
+			err := p.study(ctx, study, review.IsComplete)
 			if ctx.Err() != nil {
 				return unread, ctx.Err()
 			}
@@ -118,7 +119,7 @@ func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
 
 // study offers the headers of a study's instances to the catalog. It goes on past an unreadable
 // instance and returns the first error.
-func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
+func (p *backfillPass) study(ctx context.Context, uid string, isComplete bool) (failed error) {
 	s := p.service
 	p.throttle(ctx)
 	study, err := s.catalog.Study(ctx, uid)
@@ -127,6 +128,11 @@ func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
 	}
 	if err != nil {
 		return err
+	}
+	if s.catalog.Reached(catalog.EditionRedescribe) {
+		if failed = (describer{service: s}).try(ctx, uid); isComplete {
+			return failed
+		}
 	}
 	var previous string
 	_, err = p.finder.EachOfStudy(ctx, s.cfg.Ring.AsSystem(), query.Selection{Original: true}, uid, func(in *retrieve.Instance) bool {
@@ -141,27 +147,13 @@ func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
 
 // instance proposes what an instance adds. previous holds the attributes of the instance before it.
 func (p *backfillPass) instance(ctx context.Context, in *retrieve.Instance, previous *string) error {
-	stored := in.Located().Instance
-	if stored.IsAnnotation() {
+	if stored := in.Located().Instance; stored.IsAnnotation() {
 		return nil
 	}
 	s := p.service
-	header, err := s.cfg.Source.StoredHeader(ctx, in)
+	c, err := storedValues(ctx, s, in)
 	if err != nil {
 		return err
-	}
-	facts, err := dicom.ExtractFacts(header)
-	if err != nil {
-		return err
-	}
-	c := catalog.CompleteStudy{
-		Version: stored.Version, PatientKey: stored.PatientKey,
-		SOPInstanceUID: stored.SOPInstanceUID, StudyInstanceUID: stored.StudyInstanceUID, SeriesInstanceUID: stored.SeriesInstanceUID,
-	}
-	for to, from := range map[*[]byte]*dicom.Dataset{&c.PatientAttributes: facts.Patient, &c.StudyAttributes: facts.Study, &c.SeriesAttributes: facts.Series} {
-		if *to, err = from.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil {
-			return err
-		}
 	}
 	attributes := string(c.PatientAttributes) + string(c.StudyAttributes) + string(c.SeriesAttributes)
 	if attributes == *previous {

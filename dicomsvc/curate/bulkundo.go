@@ -1,6 +1,7 @@
 package curate
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -184,10 +185,12 @@ func (s *Service) undoBatch(ctx context.Context, p catalog.Principal, batch []*c
 	}
 	var commands, notes []catalog.Command
 	var numbers []uint64
+	undone := map[[16]byte]bool{}
 	for _, r := range batch {
 		s.noteCorrection(ctx, &c, &r.Correction)
-		switch err := s.checkUndo(ctx, c.Who, &r.Correction); {
+		switch err := cmp.Or(s.checkUndo(ctx, c.Who, &r.Correction), refuseIdleUndo(ctx, s.catalog.Reader, []*catalog.CorrectionRecord{r}, undone)); {
 		case err == nil:
+			undone[r.ID] = true
 			commands, numbers = append(commands, catalog.UndoCorrection{ID: r.ID, Why: why}), append(numbers, r.Number)
 			notes = append(notes, undoNotes(s.catalog, r)...)
 		case refusesOne(err):

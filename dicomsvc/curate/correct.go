@@ -67,6 +67,7 @@ func (s *Service) ApplyCorrection(ctx context.Context, p catalog.Principal, d De
 	if err != nil {
 		return nil, effect, err
 	}
+	describer{service: s}.updateNow(ctx, d.Study)
 	record, err = s.catalog.Correction(ctx, d.ID)
 	return record, effect, err
 }
@@ -112,7 +113,8 @@ func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, 
 	return effect, err
 }
 
-// UndoCorrection ends the correction of that number. Errors are those of Correct.
+// UndoCorrection ends the correction of that number. Errors are those of Correct, with ErrConflict if
+// the undo would change nothing.
 func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, number uint64, why string) (record *catalog.CorrectionRecord, err error) {
 	c, err := s.cfg.Guard.Begin(p, access.Curate)
 	c.Outcome = "undo"
@@ -137,6 +139,9 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 		s.noteCorrection(ctx, &c, &together[i].Correction)
 		err, undo = s.checkUndo(ctx, c.Who, &together[i].Correction), append(undo, catalog.UndoCorrection{ID: together[i].ID, Why: why})
 	}
+	if err == nil {
+		err = refuseIdleUndo(ctx, s.catalog.Reader, together, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +150,7 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 			return nil, err
 		}
 	}
+	describer{service: s}.updateNow(ctx, made.Study)
 	s.undone.call(ctx, made)
 	return s.catalog.Correction(ctx, made.ID)
 }
@@ -305,7 +311,9 @@ func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
 			return err
 		}
 	}
-	d.Attributes = from.StudyAttributes
+	if d.Attributes, err = movedValues(ctx, s, d, from); err != nil {
+		return err
+	}
 	if d.To.ID != "" && d.To != from.PatientKey { // the number stands for the first patient's exam
 		set, err := dicom.Decode(d.Attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
 		if err != nil {

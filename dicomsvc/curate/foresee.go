@@ -27,7 +27,8 @@ func (s *Service) AnswerConsequences(ctx context.Context, p catalog.Principal, i
 	return s.touchedWithin(ctx, p, append([]string{d.Study}, d.others...))
 }
 
-// UndoConsequences returns what undoing a correction may touch. Errors: ErrDenied, ErrNotFound.
+// UndoConsequences returns what undoing a correction may touch. Errors: ErrDenied, ErrNotFound,
+// and ErrConflict if the undo would change nothing.
 func (s *Service) UndoConsequences(ctx context.Context, p catalog.Principal, number uint64) (*Consequences, error) {
 	made, err := numbered(number, Chronicle{Service: s, Who: p}.Each(ctx, Selection{}, onlyNumber(number)))
 	if err != nil {
@@ -36,6 +37,9 @@ func (s *Service) UndoConsequences(ctx context.Context, p catalog.Principal, num
 	studies, _, err1 := s.changedBy(ctx, &made.Correction)
 	together, err2 := mover{s}.madeWith(ctx, made)
 	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	if err := refuseIdleUndo(ctx, s.catalog.Reader, together, nil); err != nil {
 		return nil, err
 	}
 	for _, other := range together[1:] {

@@ -50,8 +50,18 @@ const (
 	decidedAtOnce = 256
 	// differingValuesMax is how many pairs of values a resend shows for one attribute.
 	differingValuesMax = 4
-	// A trusted device may correct a study for trustedFor, which spans a weekend. Its resend counts
+	// A device may correct a study for trustedFor, which spans a weekend. Its resend counts
 	// as complete after a resendTick without a further version.
 	trustedFor = 3 * 24 * time.Hour
 	resendTick = 3 * time.Second
+)
+
+const (
+	// Every describeTick, the leader updates the values of up to describedAtOnce changed studies. One log
+	// entry has as many series. A study with an unreadable header waits for describeRetry.
+	describeTick    = time.Second
+	describedAtOnce = 64
+	describeRetry   = time.Minute
+	// describePatience is how long a person's decision waits for the new values.
+	describePatience = 5 * time.Second
 )

@@ -71,9 +71,12 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 
 // Restore ends every rejection of the instances and notifies the AEs that were told of it. A study
 // whose retention is over also gets a hold, so that it is not hidden again. Errors are those of
-// Reject.
+// Reject, and ErrConflict if nothing is rejected.
 func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal) error {
 	if err := s.mayDecide(ctx, p, access.Restore, what.Study, what.Instances...); err != nil {
+		return err
+	}
+	if err := refuseIdleRestore(ctx, s.catalog, what); err != nil {
 		return err
 	}
 	keep, err := s.keepRestored(ctx, p, what.Study)
@@ -244,6 +247,7 @@ func (s *Service) decideRemoval(ctx context.Context, p catalog.Principal, act ac
 			return err
 		}
 	}
+	describer{service: s}.updateNow(ctx, study)
 	return nil
 }
 

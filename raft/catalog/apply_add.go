@@ -280,6 +280,9 @@ func (s *state) addNew(it *AddItem, known *uidVersions) (ItemOutcome, error) {
 	if !row.served {
 		return OutcomeFurther, nil
 	}
+	if study.instances == 0 && study.versions > 1 || series.instances == 0 && series.versions > 1 {
+		s.reshown[study.uid] = true // a hidden object has given the values
+	}
 	if err := s.countSeen(&it.Instance, rejected.sight(), 1); err != nil {
 		return 0, err
 	}

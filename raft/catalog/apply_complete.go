@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"encoding/binary"
+	"slices"
 	"strconv"
 
 	"osteon/dicomsvc/dicom"
@@ -19,13 +20,30 @@ func (s *state) beginReview(c PutSetting) error {
 		return nil
 	}
 	if already, err := s.reached(completeEdition); already || err != nil {
-		return err
+		return firstError(err, s.reviewAgain(c))
 	}
 	changes, err := s.count(metaChanges)
 	if changes > 0 {
 		s.set(keyMeta(metaReview), []byte{rowVersion})
 	}
 	return err
+}
+
+// reviewAgain starts another walk when c raises the edition to EditionRedescribe, if the ring has ever
+// hidden, deleted or corrected anything.
+func (s *state) reviewAgain(c PutSetting) error {
+	already, err := s.reached(EditionRedescribe)
+	if n, _ := strconv.Atoi(string(c.Value)); n < EditionRedescribe || already || err != nil {
+		return err
+	}
+	walk, err1 := s.get(keyMeta(metaReview))
+	rejections, err2 := s.count(metaRejections)
+	deletions, err3 := s.count(metaDeleted)
+	corrections, err4 := s.count(metaCorrections)
+	if rejections+deletions+corrections > 0 {
+		s.set(keyMeta(metaReview), slices.Concat(walk, []byte{reviewOfShown})[:1]) // an unfinished walk keeps its version
+	}
+	return firstError(err1, err2, err3, err4)
 }
 
 func (c CompleteStudy) applyTo(s *state) (Result, error) {
@@ -58,7 +76,7 @@ func (c StudyReviewed) applyTo(s *state) (Result, error) {
 		return Result{}, err
 	}
 	if len(last) > 0 && string(last[1:]) < c.Study {
-		s.set(keyMeta(metaReview), append([]byte{rowVersion}, c.Study...))
+		s.set(keyMeta(metaReview), append([]byte{last[0]}, c.Study...))
 	}
 	study, err := s.study(c.Study)
 	s.delete(keyText(tableUnreviewed, c.Study))

@@ -310,7 +310,7 @@ func (s *state) uncount(m *member) error {
 	if study == nil || series == nil {
 		return s.fault(fmt.Errorf("%w catalog: a version without its study or series", ErrMalformed))
 	}
-	s.shrunk[study.uid] = true
+	s.shrunk[study.uid], s.reshown[study.uid] = true, true
 	study.versions--
 	study.bytes -= m.in.Size
 	series.versions--

@@ -381,6 +381,7 @@ func (s *state) setCauses(study, uid string, now causes) error {
 		if m.in.StudyInstanceUID != study {
 			continue
 		}
+		s.reshown[study] = true
 		if err := s.countSeen(&m.in, before.sight(), -1); err != nil {
 			return err
 		}

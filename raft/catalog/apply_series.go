@@ -280,6 +280,7 @@ func (s *state) place(series *seriesRow) error {
 		s.delete(keyShown(from.uid, name.series, name.study))
 	}
 	s.shrunk[from.uid] = true
+	s.reshown[from.uid], s.reshown[to] = true, true
 	s.delete(keySeriesIn(tableMoved, name))
 	if to != name.study {
 		s.set(keySeriesIn(tableMoved, name), []byte(to))

@@ -162,6 +162,7 @@ func (s *state) restore(r *CorrectionRecord) (Result, error) {
 	if err != nil || v == nil || v.limbo {
 		return Result{}, err // deleted since, which ended what the decision did
 	}
+	s.reshown[v.in.StudyInstanceUID] = true
 	if r.Kind == SplitVersion {
 		return Result{}, firstError(s.forgetSplit(v.in), s.indexQuality())
 	}

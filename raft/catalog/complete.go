@@ -22,8 +22,10 @@ const (
 
 	// tableUnreviewed lists the studies whose headers the review could not read.
 	tableUnreviewed table = 0x18
-	// metaReview exists while the review walks the studies. It holds the last reviewed UID.
+	// metaReview exists while the review walks the studies. It holds a version and the last reviewed UID.
 	metaReview = "review"
+	// reviewOfShown is the version of a walk that looks only for the values of objects that are not shown.
+	reviewOfShown = 2
 )
 
 // CompleteStudy offers the header of a stored version to its study and series, as Add does for a
@@ -246,12 +248,15 @@ func (r *Reader) Completes(ctx context.Context, c CompleteStudy) (yes bool, err 
 	return yes, err
 }
 
-// Review is the state of the review of the studies that were stored before edition 5.
+// Review is the state of the review of the studies that were stored before edition 5, or before
+// EditionRedescribe.
 type Review struct {
 	// Begun tells that the ring has reached the edition.
 	Begun bool
 	// Walking tells that the walk over all studies has not ended.
 	Walking bool
+	// IsComplete tells that the walk need not look for missing values, because an earlier one has.
+	IsComplete bool
 	// Next are the studies to review, in the order of their UIDs. After the walk they are the
 	// studies that were kept for a retry.
 	Next []string
@@ -293,5 +298,5 @@ func (v *view) review() (review Review, last string, err error) {
 		return review, "", err
 	}
 	row, err = v.get(keyMeta(metaReview))
-	return Review{Begun: true, Walking: len(row) > 0}, string(row[min(1, len(row)):]), err
+	return Review{Begun: true, Walking: len(row) > 0, IsComplete: len(row) > 0 && row[0] == reviewOfShown}, string(row[min(1, len(row)):]), err
 }

@@ -51,6 +51,7 @@
 //	16 uid version                             version in limbo
 //	17 study                                   what the study has to seal
 //	18 study                                   study whose headers the review has yet to read; see complete.go
+//	19 study                                   study whose values may be outdated; see redescribe.go
 //	20 patient-id study    21 name study       indexes of studies with a served instance; name is
 //	22 date study          23 accession study  folded, one entry a component group
 //	24 modality date study 25 series study

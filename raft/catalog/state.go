@@ -33,6 +33,7 @@ type state struct {
 	rejects  int             // the same of rejections
 	shrunk   map[string]bool // studies that lost something, see dropGone
 	searched map[string]bool // studies whose way into searches of the quality view is to be looked at, see indexQuality
+	reshown  map[string]bool // studies whose shown objects have changed, see markOutdated
 	ruled    *bool           // something was corrected; nil: not read yet
 	arrived  arrivals        // for the counters; nil before the first Add
 	rowsRead int64           // of base
@@ -54,6 +55,7 @@ func newState(base pebble.Reader, keys uidKeys, tables *tableCodec) *state {
 		writes:   map[string][]byte{},
 		shrunk:   map[string]bool{},
 		searched: map[string]bool{},
+		reshown:  map[string]bool{},
 		studies:  map[string]*studyRow{},
 		series:   map[seriesName]*seriesRow{},
 		patients: map[PatientKey]*patientRow{},

@@ -62,6 +62,9 @@ func (s *state) closePatient(r *patientRow) {
 // dropGone removes the rows of studies of which a command left nothing. It runs behind every command, so that the next one sees the same
 // whether or not both are applied in one piece.
 func (s *state) dropGone() error {
+	if err := s.markOutdated(); err != nil {
+		return err
+	}
 	for _, uid := range slices.Sorted(maps.Keys(s.shrunk)) {
 		delete(s.shrunk, uid)
 		study, err := s.study(uid)
@@ -77,6 +80,7 @@ func (s *state) dropGone() error {
 		}
 		if !receives {
 			s.studies[uid] = nil
+			s.delete(keyText(tableOutdated, uid))
 			s.delete(append(keyOf(tableOriginal), appendStudyTarget(nil, uid)...))
 			moves, err := s.movesNaming(uid)
 			if err := firstError(err, s.awaitStudies(moves...), s.dropDoubts(uid)); err != nil {

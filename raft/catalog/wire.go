@@ -382,6 +382,8 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeVerdicts(d)
 	case numberBackdate:
 		return decodeBackdate(d)
+	case numberRedescribe:
+		return decodeRedescribe(d)
 	case numberAdoptPack:
 		return decodeAdoptPack(d)
 	case numberDoubt, numberAsk, numberChecked, numberForgetPerson, numberCarryFounder:

@@ -1,0 +1,211 @@
+package life
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// This file holds fixed stories in which a mistake is corrected, and nothing of it may stay.
+
+func TestNothingStaysOfAMistake(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.dice = rand.New(rand.NewPCG(0, 0))
+		w.setUp()
+		for i, story := range []func(){
+			w.rejectTheFirstImage, w.moveTheSeriesOfAnotherExam, w.correctTheSideAtTheScanner,
+			w.importAnOlderStrangersStudy, w.answerWithAKnownPatientsID, w.undoWhatWasReplaced, w.scanHalfNames,
+		} {
+			if failed := attempt(story); failed != nil {
+				t.Errorf("story %d: %s: %s", i, failed.rule, failed.detail)
+			}
+		}
+	})
+}
+
+// scanKneeAndHip stores a study whose first image has the values of another exam.
+func (w *world) scanKneeAndHip(p *person) *study {
+	s := w.newStudy(p, p.home)
+	for _, exam := range []string{"KNEE", "HIP"} {
+		file := image(w.newItem(s), p.exactly(), p.home)
+		file.SetStrings(dicom.StudyDescription, exam)
+		file.SetStrings(dicom.AccessionNumber, exam+p.home.id)
+		w.storeAs(p.home.issuer, file)
+		w.settle(w.desk)
+	}
+	return s
+}
+
+func (w *world) wantExam(uid, exam string, p *person) {
+	for _, other := range []string{"KNEE", "HIP"} {
+		for _, key := range []string{"AccessionNumber=" + other + p.home.id, "StudyDescription=" + other} {
+			if got := w.ask(root, "GET /dicom-web/studies?"+key, nil).text; strings.Contains(got, uid+`"`) != (other == exam) {
+				fail("queries and files disagree", "want %s, but %s finds %s", exam, key, got)
+			}
+		}
+	}
+}
+
+func (w *world) wantRefusal(request string, body any, text string) {
+	if a := w.ask(root, strings.Replace(request, " ", " /api/v1", 1), body); a.code != http.StatusConflict || !strings.Contains(a.text, text) {
+		fail("a request that changes nothing succeeds", "%s: %d %s; want %q", request, a.code, a.text, text)
+	}
+}
+
+func (w *world) rejectTheFirstImage() {
+	p := w.newcomer("GINKGO", "GRETA", "19430506")
+	s := w.scanKneeAndHip(p)
+	first := object{"series": s.items[0].series, "code": "113038", "reason": "a wrong entry"}
+	w.wantRefusal("POST /studies/"+s.uid+"/restore", first, "nothing of it is rejected")
+	for range 2 { // in the journal, and sealed
+		w.do(root, "POST /studies/"+s.uid+"/reject", first)
+		w.wantExam(s.uid, "HIP", p)
+		w.do(root, "POST /studies/"+s.uid+"/restore", first)
+		w.wantExam(s.uid, "KNEE", p)
+		time.Sleep(2 * time.Minute)
+	}
+	// As after a rejection note, no person waits for the new values.
+	removal := catalog.Removal{Study: s.uid, Series: s.items[0].series}
+	must(0, w.desk.Node().Member().Do(w.ctx, w.desk.Node().Member().System(), catalog.Delete{Removal: removal, Shown: true}))
+	time.Sleep(3 * time.Second)
+	w.wantExam(s.uid, "HIP", p)
+	w.wantRefusal("POST /studies/"+s.uid+"/restore", first, "deleted")
+}
+
+func (w *world) moveTheSeriesOfAnotherExam() {
+	for i, exams := range [][2]string{{"HIP", "KNEE"}, {"KNEE", "HIP"}} {
+		p := w.newcomer("LARCH", "LENA", fmt.Sprint(19610203+i*200000))
+		s := w.scanKneeAndHip(p)
+		made := w.do(root, "POST /corrections", object{"kind": "series move", "study": s.uid, "series": s.items[i].series, "new": true, "why": "two exams"})
+		w.wantExam(s.uid, exams[0], p)
+		w.wantExam(made["toUID"].(string), exams[1], p)
+		w.undo(int(made["number"].(float64)))
+		w.wantExam(s.uid, "KNEE", p)
+	}
+}
+
+func (w *world) correctTheSideAtTheScanner() {
+	p := w.newcomer("ROWAN", "RUTH", "19630405")
+	s := w.newStudy(p, p.home)
+	file := image(w.newItem(s), p.exactly(), p.home)
+	for _, side := range []string{"WRIST LEFT", "WRIST RIGHT"} {
+		file.SetStrings(dicom.StudyDescription, side)
+		w.storeAs(p.home.issuer, file)
+		time.Sleep(10 * time.Second)
+	}
+	if got := w.get(p.home.issuer, s); w.isAsked(s) || !strings.Contains(got, "WRIST RIGHT") || !strings.Contains(w.listing(s), "WRIST RIGHT") {
+		fail("queries and files disagree", "the scanner's correction waits: %s", w.listing(s))
+	}
+}
+
+func (w *world) questionOn(s *study) (id string, answers string) {
+	open := where(w.questions(), func(q question) bool { return q.Study == s.uid })
+	if len(open) == 0 {
+		fail(lost, "nobody asks about %s", s)
+	}
+	return open[0].ID, fmt.Sprint(w.do(root, "GET /qc/"+open[0].ID, nil))
+}
+
+func (w *world) importAnOlderStrangersStudy() {
+	for _, answer := range []string{"keep", "serve"} {
+		p := w.newcomer("Rossi", "Carla", "19700102")
+		own, older := w.scanned(p.home, p.exactly()), w.newStudy(p, p.home)
+		older.date = "19990101"
+		w.store(w.newItem(older), description{name: "Larsen^Lars", born: "19550607", sex: "M"}, p.home)
+		w.await("the ID is contested", func() bool { return w.isAsked(own) })
+		id, shown := w.questionOn(older)
+		for _, want := range []string{"Other:Rossi^Carla", "text:" + p.home.id + " is Carla Rossi] map[answer:serve", "text:" + p.home.id + " is Lars Larsen"} {
+			if !strings.Contains(shown, want) {
+				fail("an answer does not name its person", "want %q in %s", want, shown)
+			}
+		}
+		w.do(root, "POST /qc/"+id, object{"answer": answer, "why": "checked"})
+		want := map[string]string{"keep": "Rossi^Carla", "serve": "Larsen^Lars"}[answer]
+		patient := strings.Join(w.find(p.home.issuer, patientFind, dicom.QueryRetrieveLevel, "PATIENT", dicom.PatientID, p.home.id), "")
+		if !strings.Contains(patient, want) || !strings.Contains(w.listing(older), want) || w.isAsked(own) != (answer == "serve") {
+			fail("a study is filed under another person", "after %s, the patient is %q", answer, patient)
+		}
+	}
+}
+
+// An image has a stranger's name with the ID of a known patient, whose study came later.
+func (w *world) answerWithAKnownPatientsID() {
+	p, known := w.newcomer("SPRUCE", "SONJA", "19720304"), w.newcomer("ELM", "EDNA", "19550607")
+	s := w.scanned(p.home, p.exactly())
+	w.scanned(known.home, known.exactly())
+	w.store(w.newItem(s), description{name: "HAZEL^HUGO", born: "19990909", sex: "M"}, known.home)
+	w.settle(w.desk)
+	id, shown := w.questionOn(s)
+	if strings.Contains(shown, "answer:serve") || !strings.Contains(shown, p.home.id+" is SONJA SPRUCE") {
+		fail("an answer does not name its person", "%s", shown)
+	}
+	w.wantRefusal("POST /qc/"+id, object{"answer": "serve", "why": "checked"}, "another person has")
+}
+
+func (w *world) undoWhatWasReplaced() {
+	a, b, c := w.newcomer("ASH", "AMY", "19510102"), w.newcomer("BAY", "BETH", "19620304"), w.newcomer("CORK", "CLEO", "19730506")
+	s := w.scanned(a.home, a.exactly())
+	for _, p := range []*person{a, b, c} {
+		w.scanned(p.home, p.exactly())
+	}
+	correct := func(request object) int {
+		request["why"] = "a mistake"
+		return int(w.do(root, "POST /corrections", request)["number"].(float64))
+	}
+	refuse := func(number int, text string) {
+		w.wantRefusal(fmt.Sprint("GET /corrections/", number, "/consequences"), nil, text)
+		w.wantRefusal(fmt.Sprint("POST /corrections/", number, "/undo"), object{"why": "a mistake"}, text)
+	}
+	move := func(to *person) object { return object{"kind": "study move", "study": s.uid, "to": to.home.String()} }
+	ofStudy := func(values object) object { return object{"kind": "study correct", "study": s.uid, "values": values} }
+	ofSeries := func(text string) object {
+		return object{"kind": "series correct", "study": s.uid, "series": s.items[0].series, "values": object{"SeriesDescription": text}}
+	}
+	rename := func(name string) object {
+		return object{"kind": "patient correct", "patient": a.home.String(), "values": object{"PatientName": name}}
+	}
+	for _, pair := range [][2]object{
+		{move(b), move(c)}, {ofStudy(object{"StudyID": "1"}), ofStudy(object{"StudyID": "2", "StudyDescription": "X"})},
+		{ofSeries("1"), ofSeries("2")}, {rename("ASH^AMY^A"), rename("ASH^AMY^B")},
+		{rename("ASH^AMY^A"), {"kind": "patient merge", "patient": a.home.String(), "to": b.home.String()}},
+	} {
+		first, second := correct(pair[0]), correct(pair[1])
+		refuse(first, fmt.Sprint("the later correction ", second))
+		w.undo(second)
+		w.undo(first)
+		refuse(first, "it was undone")
+	}
+	both := correct(ofStudy(object{"StudyID": "1", "StudyDescription": "X"}))
+	last := correct(ofStudy(object{"StudyID": "2"}))
+	w.undo(both) // the description goes back
+	must(0, w.desk.Node().Member().Do(w.ctx, w.desk.Node().Member().System(), catalog.Delete{Removal: catalog.Removal{Study: s.uid}, Shown: true}))
+	time.Sleep(time.Second)
+	refuse(last, "deleted")
+}
+
+func (w *world) scanHalfNames() {
+	for _, pair := range [][2]description{
+		{{name: "OSPREY", born: "19530106"}, {name: "^ISABELLA", born: "19530106"}},
+		{{name: "OSPREY^ISABELLA", born: "19530306"}, {name: "^ISABELLA", born: "19530106"}},
+	} {
+		p := w.newcomer("OSPREY", "ISABELLA", "19530306")
+		w.scanned(p.home, pair[0])
+		if !w.isAsked(w.scanned(p.home, pair[1])) {
+			fail("a study is filed under another person", "%v passes as %v", pair[1], pair[0])
+		}
+	}
+	// A ring whose studies an earlier rule has judged checks them again.
+	member := w.desk.Node().Member()
+	must(0, member.Do(w.ctx, member.System(), setting.IdentityRule.Put(1)))
+	w.await("the check has begun", func() bool { return must(setting.IdentityRule.Get(w.desk.Node().Catalog())) == 2 })
+}
