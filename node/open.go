@@ -73,7 +73,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	n.backups = n.newBackups()
 	n.restorer = n.newRestorer()
 	n.duties = safety.NewDuties(safety.DutiesConfig{
-		Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow,
+		Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow, Repair: n.archive.Repairer().Status,
 		Callers: func() map[string]time.Time { return n.servers.SCP().Callers() },
 	})
 	if err := n.openServers(); err != nil {

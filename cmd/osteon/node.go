@@ -145,7 +145,7 @@ func printRewrite(w io.Writer, r *safety.Rewrite) {
 		"          to avoid this, join the new node first, or use osteon node replace in a finalized ring\n",
 		r.Packs, term.Bytes(r.Bytes), term.Bytes(r.Frees), term.Bytes(r.Room))
 	if r.Lacks > 0 {
-		fmt.Fprintf(w, "          this does not fit: packs stay weak until you add %s at %s\n", term.Bytes(r.Lacks), strings.Join(r.LacksAt, ", "))
+		fmt.Fprintf(w, "          this does not fit: the rewrite waits until you add %s at %s\n", term.Bytes(r.Lacks), strings.Join(r.LacksAt, ", "))
 	}
 }
 

@@ -11,6 +11,7 @@
 //
 //   - Lost shards are rebuilt first, starting with the packs that have the fewest shards left.
 //     Draining and rebalancing wait for them.
+//   - A planned move never weakens a pack below its promise. The sealer replaces such a pack.
 //   - A shard is written at its new place before the catalog records the move. The old file stays
 //     until every live node has applied the move and the new holder is up.
 //   - Outside a restore, a pack comes from the off-ring copy only if no returning node would help.

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"slices"
 
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -157,10 +156,8 @@ func (v *ringView) lighter(p *catalog.Pack, i int, to place.NodeID) []place.Move
 	if place.Held(p.Placement, to) > 0 || !v.reserve.Allows(n, shardBytes(p)) {
 		return nil
 	}
-	after := slices.Clone(p.Placement)
-	after[i] = n.Slot(p.ID[:], i)
-	if !place.Survives(p.Geometry, after, nil).Meets(place.Survives(p.Geometry, p.Placement, nil)) {
-		return nil
+	if m := (place.Move{Index: i, To: n.Slot(p.ID[:], i)}); !v.weakens(p, m) {
+		return []place.Move{m}
 	}
-	return []place.Move{{Index: i, To: after[i]}}
+	return nil
 }

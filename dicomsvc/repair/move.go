@@ -297,7 +297,7 @@ func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boos
 		}
 		// Another shard of the pack may have moved meanwhile. That is no reason to make this one again.
 		now, ferr := r.cfg.Catalog.Pack(ctx, p.ID)
-		if ferr != nil || now.Encode != p.Encode || now.Placement[m.Index] != was ||
+		if v := r.view(); ferr != nil || now.Encode != p.Encode || now.Placement[m.Index] != was || !v.staysSafe(p, now, m) ||
 			place.Held(now.Placement, m.To.Node) > place.Held(p.Placement, m.To.Node) {
 			break
 		}

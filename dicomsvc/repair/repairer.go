@@ -59,7 +59,8 @@ type Status struct {
 	MostBytes int64     `json:"most_bytes,omitempty"`
 	// Resting shards are at nodes that are away and may come back.
 	Resting int `json:"resting"`
-	// Stuck shards have no node that could take them: there are too few, or they lack room.
+	// Stuck shards have no node that could take them: there are too few, they lack room, or the
+	// pack would get weaker than promised.
 	Stuck int `json:"stuck"`
 	// NoRoom shards wait because the nodes keep their free space for new images. NoRoomBytes is
 	// their size. Those that are lost or must leave a node count as Stuck too.

@@ -11,9 +11,10 @@ import (
 
 // This file keeps repair from doing more harm than the fault (P15).
 
-// budgeted returns a view that knows the room that repair must leave.
+// budgeted returns a view that knows the room that repair must leave, and the promises for packs.
 func (r *Repairer) budgeted(ctx context.Context) ringView {
 	v := r.view()
+	v.isPromised = r.promises(ctx, v.nodes)
 	if !plant.Is(plant.RepairTakesReserve) {
 		v.reserve = r.cfg.Ring.Reserve(ctx, v.nodes)
 	}
@@ -47,13 +48,7 @@ func (v *ringView) blocksReseals(want place.Survive) bool {
 // more. It keeps a move within a site, which lets that site stand in for the others again. It also
 // keeps those that empty a node or a disk for an admin.
 func (v *ringView) worthwhile(p *catalog.Pack, moves []place.Move) []place.Move {
-	after := func(moves []place.Move) place.Placement {
-		placed := slices.Clone(v.lost.Strike(p.Placement))
-		for _, m := range moves {
-			placed[m.Index] = m.To
-		}
-		return placed
-	}
+	after := func(moves []place.Move) place.Placement { return place.Moved(v.lost.Strike(p.Placement), moves...) }
 	for i := len(moves) - 1; i >= 0; i-- {
 		from, with := p.Placement[moves[i].Index], after(moves)
 		n, listed := v.by[from.Node]

@@ -22,7 +22,9 @@ type ringView struct {
 	// hasCopy lets plan rebuild the packs that the ring has lost.
 	hasCopy bool
 
-	reserve room.Reserve // set by budgeted
+	// budgeted sets these.
+	reserve    room.Reserve
+	isPromised func(*catalog.Pack, place.Survive) bool // see Repairer.promises
 }
 
 func (r *Repairer) view() ringView {
@@ -111,9 +113,10 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 	}
 	movesTo := func(nodes []place.Node) []place.Move {
 		moves := place.Moves(p.Geometry, p.Placement, append(away, soon...), nodes, p.ID[:])
-		return v.worthwhile(p, slices.DeleteFunc(moves, func(m place.Move) bool {
+		moves = v.worthwhile(p, slices.DeleteFunc(moves, func(m place.Move) bool {
 			return slices.Contains(soon, m.Index) && place.Held(holders, m.To.Node) > 0 // worth no haste
 		}))
+		return r.withoutWeakening(p, moves, v, plan.urgent)
 	}
 	takers := v.takers(p)
 	plan.moves = movesTo(takers)
@@ -192,7 +195,17 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 	status.Resting += packs * plan.resting
 	status.Shards += packs * plan.away
 	status.Bytes += int64(plan.away) * weight.ShardBytes
-	status.Stuck += packs * max(0, plan.away-len(plan.moves))
+	stuck := max(0, plan.away-len(plan.moves))
+	if stuck > 0 {
+		if anew, err := t.weak.LeavesByReseal(ctx, p); err != nil {
+			return err
+		} else if anew && t.blocksReseals {
+			plan.cramped = stuck
+		} else if anew {
+			stuck, plan.cramped = 0, 0
+		}
+	}
+	status.Stuck += packs * stuck
 	status.NoRoom += packs * plan.cramped
 	status.NoRoomBytes += int64(plan.cramped) * weight.ShardBytes
 	if plan.margin < 0 {
@@ -335,7 +348,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 		status.HeldAt, status.HeldBytes = v.now, status.Bytes
 	}
 	if status.Weak > 0 {
-		status.AnewFrom = r.steady.Add(r.cfg.ResealAfter)
+		status.AnewFrom = r.steady.Add(seal.ResealWait(v.nodes, r.cfg.ResealAfter))
 	}
 	status.Since, status.MostBytes = lasting(status.Bytes, status.Shards, r.status.Since, r.status.MostBytes, v.now)
 	status.WeakSince, status.MostWeakBytes = lasting(status.WeakBytes, status.Weak, r.status.WeakSince, r.status.MostWeakBytes, v.now)

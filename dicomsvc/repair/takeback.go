@@ -28,7 +28,7 @@ func (v *ringView) mayTakeBack(p *catalog.Pack, i int, n place.Node) bool {
 			sites[other.Site] = true
 		}
 	}
-	return len(sites)*spare >= p.Geometry.N()
+	return len(sites)*spare >= p.Geometry.N() && !v.weakens(p, place.Move{Index: i, To: n.Slot(p.ID[:], i)})
 }
 
 // heldAt counts the shards of a pack at a site.

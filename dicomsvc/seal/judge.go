@@ -17,6 +17,8 @@ type renewal struct {
 	why   string
 	lazy  bool // it saves space, no more
 	lost  bool // the old pack cannot be read; journals have its instances
+	// leaves is set if the reseal only empties a node or a disk.
+	leaves bool
 
 	reserve room.Reserve // what the new pack must leave; nil if it counts as a new study's
 
@@ -69,6 +71,15 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 			take(&packs[i], why, lazy)
 		}
 	}
+	if r.lazy && j.floor == "" {
+		for i := range packs {
+			if j.leavesByReseal(&packs[i].Pack) {
+				leaving := &renewal{packs: []place.PackID{packs[i].ID}, plan: j.plan, leaves: true}
+				leaving.why = "a move of its shard off a node or a disk would weaken it"
+				return leaving
+			}
+		}
+	}
 	if len(r.packs) == 0 && j.floor == "" && !j.hold {
 		for _, p := range j.many(packs) {
 			take(p, "many small packs", true)
@@ -101,13 +112,29 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 	if !j.plan.Survives.Meets(j.plan.Wanted) && !j.plan.Survives.Meets(whole) && !plant.Is(plant.ResealWeaker) {
 		return "", false // nothing is worth being weaker
 	}
+	if j.isCordonedOff(whole) {
+		return "", false
+	}
 	if p.Dead.Bytes > 0 && p.Dead.Bytes >= p.ReceivedBytes()/resealDeadShare {
 		return "part of it was deleted", true
 	}
-	if !j.plan.Fallback && j.wastesSpace(p) && !j.isCordonedOff(whole) {
+	if !j.plan.Fallback && j.wastesSpace(p) {
 		return "it takes more space than it needs", true
 	}
 	return "", false
+}
+
+// leavesByReseal reports whether shards of p must leave their node or disk, a move would break the
+// pack's promise, and a new pack keeps it. Repair makes no such move.
+func (j *resealJudge) leavesByReseal(p *catalog.Pack) bool {
+	away := place.Leaving(p.Placement, j.nodes)
+	if len(away) == 0 {
+		return false
+	}
+	moves := place.Moves(p.Geometry, p.Placement, away, j.nodes, p.ID[:])
+	goal := place.Goal(j.nodes, j.plan.Wanted)
+	return !place.Kept(p.Geometry, p.Placement, moves, j.nodes).Meets(goal) &&
+		j.plan.Survives.Meets(place.Weaker(goal, place.Survives(p.Geometry, p.Placement, nil)))
 }
 
 // isCordonedOff reports whether a cordon may be the reason why a new pack would survive less than
@@ -145,7 +172,7 @@ func (j *resealJudge) many(packs []catalog.StudyPack) []*catalog.StudyPack {
 	var small []*catalog.StudyPack
 	for i := range packs {
 		whole := place.Survives(packs[i].Geometry, packs[i].Placement, nil)
-		if packs[i].ReceivedBytes() < j.bytes/2 && (j.plan.Survives.Meets(whole) || j.plan.Survives.Meets(j.plan.Wanted)) {
+		if packs[i].ReceivedBytes() < j.bytes/2 && (j.plan.Survives.Meets(whole) || j.plan.Survives.Meets(j.plan.Wanted)) && !j.isCordonedOff(whole) {
 			small = append(small, &packs[i])
 		}
 	}

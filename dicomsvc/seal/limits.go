@@ -41,6 +41,8 @@ const (
 	// resealSoon is how long the nodes must have been as they are before packs are sealed anew for a commitment that waits: a node that
 	// starts again is back sooner.
 	resealSoon = 15 * time.Second
+	// resealRound is how long the reseals for a drain follow each other without a tick.
+	resealRound = 10 * time.Second
 	// resealDeadShare: a pack is sealed anew when one part in that many was deleted. resealManyMin is how many small packs are joined.
 	resealDeadShare = catalog.UntidyShare
 	resealManyMin   = catalog.UntidyPacks

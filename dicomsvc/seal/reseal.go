@@ -42,8 +42,17 @@ type resealer struct {
 }
 
 type dueStudy struct {
-	study string
-	lazy  bool // as in renewal
+	study        string
+	lazy, leaves bool // as in renewal
+}
+
+// ResealWait returns how long the nodes must stay as they are before weak packs are resealed. anew
+// is Policy.Anew. That wait is for a node that may return, so a drain or a retirement shortens it.
+func ResealWait(nodes []place.Node, anew time.Duration) time.Duration {
+	if place.IsEmptying(nodes) {
+		return min(resealSoon, anew)
+	}
+	return anew
 }
 
 // resealLoop seals packs anew that are weaker or larger than they need to be.
@@ -91,28 +100,37 @@ func (r *resealer) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if now.Sub(r.since) < s.cfg.Policy.Anew || now.Before(r.next) || s.urgency.isPressed() {
+	if now.Sub(r.since) < ResealWait(nodes, s.cfg.Policy.Anew) || now.Before(r.next) || s.urgency.isPressed() {
 		return nil
 	}
 	if len(r.queue) == 0 {
 		return r.search(ctx)
 	}
-	study := r.take(s.cfg.LostShards())
-	if study == "" {
-		return nil
+	for {
+		paused, _ := setting.RepairPaused.Get(s.cfg.Catalog) // an unset key means that repair runs
+		study := r.take(s.cfg.LostShards(), paused, now.Sub(r.since) < s.cfg.Policy.Anew)
+		if study == "" {
+			return nil
+		}
+		done, err := r.study(ctx, study, "")
+		took := s.cfg.Now().Sub(now)
+		if done != nil && done.lazy {
+			r.next = s.cfg.Now().Add(resealRest * took)
+		}
+		if err != nil || done == nil || !done.leaves || took.Abs() >= resealRound || s.urgency.isPressed() || !sameNodes(s.cfg.Ring.Nodes(), r.nodes) {
+			return err
+		}
 	}
-	done, err := r.study(ctx, study, "")
-	if done != nil && done.lazy {
-		r.next = s.cfg.Now().Add(resealRest * s.cfg.Now().Sub(now))
-	}
-	return err
 }
 
-// take takes the next study out of the queue; "": none. What only saves space is left out, and found again later, while lost shards are awaited.
-func (r *resealer) take(awaited int) string {
+// take takes the next study out of the queue; "": none. It drops the studies that must wait, and a
+// later search finds them again. Only weak packs come before lost shards. A pause of repair also
+// stops a drain, and saving space waits while the last change of nodes is recent.
+func (r *resealer) take(awaited int, paused, recent bool) string {
 	for len(r.queue) > 0 {
 		next := r.queue[0]
-		if r.queue = r.queue[1:]; awaited == 0 || !next.lazy {
+		r.queue = r.queue[1:]
+		if waits := next.lazy && (awaited > 0 || recent) || next.leaves && (awaited > 0 || paused); !waits {
 			return next.study
 		}
 	}
@@ -130,7 +148,7 @@ func (r *resealer) search(ctx context.Context) error {
 	}
 	if !more {
 		now := s.cfg.Now()
-		r.scanned, r.tidied, r.next = 0, "", now.Add(s.cfg.Policy.Anew)
+		r.scanned, r.tidied, r.next = 0, "", now.Add(ResealWait(r.nodes, s.cfg.Policy.Anew))
 		r.endSearch(now)
 		maps.DeleteFunc(r.retries, func(_ string, retry sealRetry) bool { return now.Sub(retry.at) > sealRetryMax })
 		return r.searchLost(ctx)
@@ -145,7 +163,7 @@ func (r *resealer) search(ctx context.Context) error {
 			return err
 		}
 		if found != nil {
-			r.queue, r.found = append(r.queue, dueStudy{study, found.lazy}), true
+			r.queue, r.found = append(r.queue, dueStudy{study, found.lazy, found.leaves}), true
 		}
 	}
 	if now := s.cfg.Now(); len(r.queue) == 0 {
@@ -183,7 +201,8 @@ func (r *resealer) candidates(ctx context.Context) (studies [][]catalog.StudyPac
 	if err != nil {
 		return nil, false, err
 	}
-	wanted := func(p *catalog.Pack) bool { return !ready || survey.mayBeDue(p, r.cleared.IsZero()) }
+	all := !ready || place.IsEmptying(r.nodes) // a group does not tell which nodes hold its packs
+	wanted := func(p *catalog.Pack) bool { return all || survey.mayBeDue(p, r.cleared.IsZero()) }
 	studies, scanned, err := catalog.StudiesWithPacks(ctx, cat, r.scanned, resealScan, wanted)
 	if err != nil {
 		return nil, false, err

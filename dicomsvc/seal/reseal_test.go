@@ -2,15 +2,26 @@ package seal
 
 import "testing"
 
-// Reseals that only save space wait while lost shards are being rebuilt.
-func TestLazyResealsAwaitLostShards(t *testing.T) {
-	for awaited, want := range []string{"1 2 3 ", "2 "} {
-		r, taken := resealer{queue: []dueStudy{{"1", true}, {"2", false}, {"3", true}}}, ""
-		for study := r.take(awaited); study != ""; study = r.take(awaited) {
-			taken += study + " "
+// Only weak packs are resealed whatever else goes on.
+func TestResealsWaitByTheirKind(t *testing.T) {
+	for _, tt := range []struct {
+		awaited        int
+		paused, recent bool
+		want           string
+	}{
+		{want: "lazy weak leaves "},
+		{awaited: 1, want: "weak "},
+		{paused: true, want: "lazy weak "},
+		{recent: true, want: "weak leaves "},
+	} {
+		r, taken := resealer{queue: []dueStudy{{study: "lazy", lazy: true}, {study: "weak"}, {study: "leaves", leaves: true}}}, ""
+		for len(r.queue) > 0 {
+			if study := r.take(tt.awaited, tt.paused, tt.recent); study != "" {
+				taken += study + " "
+			}
 		}
-		if taken != want {
-			t.Errorf("%d shards awaited: sealed anew are %q, want %q", awaited, taken, want)
+		if taken != tt.want {
+			t.Errorf("%+v: resealed are %q", tt, taken)
 		}
 	}
 }

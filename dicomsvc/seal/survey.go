@@ -41,7 +41,7 @@ func NewSurvey(view *cluster.View, nodes []place.Node, ring place.Survive) (*Sur
 
 // IsWeak reports whether p needs a reseal. layout is LayoutOf(p).
 func (w *Survey) IsWeak(ctx context.Context, p *catalog.Pack, layout []byte) (bool, error) {
-	weak := func(want place.Survive) bool {
+	return w.ask(ctx, p, func(want place.Survive) bool {
 		key := append(layout[:len(layout):len(layout)], want...)
 		is, known := w.known[string(key)]
 		if !known {
@@ -50,9 +50,20 @@ func (w *Survey) IsWeak(ctx context.Context, p *catalog.Pack, layout []byte) (bo
 			w.known.Remember(key, is)
 		}
 		return is
-	}
-	ring := weak(w.ring)
-	if w.left == 0 || !slices.ContainsFunc(w.ruled, func(want place.Survive) bool { return weak(want) != ring }) {
+	})
+}
+
+// LeavesByReseal reports whether a reseal, and no move, takes p off a draining node or a disk that
+// is being retired.
+func (w *Survey) LeavesByReseal(ctx context.Context, p *catalog.Pack) (bool, error) {
+	return w.ask(ctx, p, func(want place.Survive) bool { return w.judges[want].leavesByReseal(p) })
+}
+
+// ask returns the answer for the level that p must survive. It reads p's study only if the rules
+// make a difference.
+func (w *Survey) ask(ctx context.Context, p *catalog.Pack, answer func(want place.Survive) bool) (bool, error) {
+	ring := answer(w.ring)
+	if w.left == 0 || !slices.ContainsFunc(w.ruled, func(want place.Survive) bool { return answer(want) != ring }) {
 		return ring, nil
 	}
 	w.left--
@@ -60,7 +71,7 @@ func (w *Survey) IsWeak(ctx context.Context, p *catalog.Pack, layout []byte) (bo
 	if err != nil || w.judges[want] == nil { // the rules have changed since
 		return ring, err
 	}
-	return weak(want), nil
+	return answer(want), nil
 }
 
 // IsSound reports whether p survives all that the ring wants, has each shard on a node of its own,

@@ -47,6 +47,9 @@ func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskReq
 		if r.Stops, err = mg.assessor.LackOfRoom(ctx, mg.id.Node, e.Disk); err != nil {
 			return r, err
 		}
+		if r.Preflight.Shards > 0 {
+			r.Stops = append(r.Stops, mg.assessor.RetirementStops(mg.id.Node)...)
+		}
 	}
 	if req.DryRun || e.Retired || e.Failed == CalledLost || r.State == catalog.DiskRetiring.String() && !req.Lost {
 		return r, nil

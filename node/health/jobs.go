@@ -66,6 +66,9 @@ func (rep *Reporter) Jobs(ctx context.Context) ([]Job, error) {
 	s := rep.ringRepair(ctx)
 	all = slices.Concat(all, repairJobs(s, rep.env.Now()), levelJobs(s, rep.env.Now()))
 	for i := range all { // repair does all of it
+		if all[i].Kind == "drain" && all[i].Left == 0 && s.Weak > 0 {
+			all[i].Waits = fmt.Sprintf("%s packs that lack their full protection are resealed first", figure(s, s.Weak))
+		}
 		if all[i].Waits != "" {
 			continue
 		}
@@ -118,7 +121,7 @@ func repairWaits(s repair.Status, kind, at string) string {
 	case s.NoRoom > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
 		return "the free space is kept for new images; add a node or a disk"
 	case s.Stuck > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
-		return "no node can take the remaining shards; add a node or a disk"
+		return "no node can take the remaining shards safely; start any node that is down, or add a node or a disk"
 	case s.Unmendable > 0 && s.Unmendable == s.Shards && kind != "level":
 		return waitsUnmendable
 	case s.Awaited > 0 && kind != "repair":

@@ -58,7 +58,7 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 		if _, err := s.change("a1", "c1", "remove", safety.DutyRequest{}); err == nil {
 			t.Error("a node that is up and holds instances was removed without a word")
 		}
-		r, err := s.change("a1", "c1", "drain", safety.DutyRequest{Why: "old disks"})
+		r, err := s.change("a1", "c1", "drain", safety.DutyRequest{Why: "old disks", Force: true}) // two sites survive less
 		if err != nil || !r.Done || r.Copies == 0 || r.After.Quorum != "none" {
 			t.Fatalf("drain: %+v, %v", r, err)
 		}
@@ -88,7 +88,7 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 			s.wantReadable("b1", o)
 		}
 		for _, act := range []string{"cordon", "drain"} {
-			if r, err := s.change("a1", "b1", act, safety.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "new studies have no redundancy") {
+			if r, err := s.change("a1", "b1", act, safety.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "studies have no redundancy") {
 				t.Errorf("%s of the last other site: %+v, %v; want it refused without force", act, r, err)
 			}
 		}

@@ -63,7 +63,7 @@ func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 		})
 		objects := s.sealSome(3)
 		r, err := s.change("a1", "a2", "drain", safety.DutyRequest{DryRun: true})
-		if err != nil || r.Now.Data != place.SurviveSiteNode || r.After.Data != place.SurviveSite { // until packs of 3+3 on five nodes are sealed anew
+		if err != nil || r.Now.Data != place.SurviveSiteNode || r.After.Data != place.SurviveSiteNode { // the packs of 3+3 are resealed for five nodes
 			t.Errorf("a drain would leave: %+v, %v", r, err)
 		}
 		lost := s.node("a2").Node().ID()

@@ -140,7 +140,7 @@ func TestDrainedNodeServesUntilItIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newCalmScenario(t, 83, 3, 1, sealByHand)
 		objects := []*object{s.scan("c1", 1000)}
-		sure(s.change("a1", "c1", "drain", safety.DutyRequest{}))
+		sure(s.change("a1", "c1", "drain", safety.DutyRequest{Force: true})) // two sites survive less
 		store := func() {
 			time.Sleep(500 * time.Millisecond)
 			o := s.load.fresh()

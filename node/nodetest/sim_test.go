@@ -117,6 +117,8 @@ var mustReach = map[string]int{
 	"node believed dead":                       2,
 	"offer failed":                             8,
 	"partner switched":                         2,
+	"planned step: disk retired":               6,
+	"planned step: node drained and removed":   2,
 	"read degraded":                            60,
 	"seal failed":                              8,
 	"seal in a weaker geometry":                2,
@@ -234,6 +236,7 @@ func (s *simulation) run() {
 	}
 	s.checkCompression()
 	s.load.CheckLive()
+	s.planWork()
 }
 
 // build founds the ring and adds the other nodes.

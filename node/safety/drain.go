@@ -36,8 +36,9 @@ const (
 	callersKept = 7 * day
 )
 
-// A node that drains loses its shards to the ring's repair. When no shard names it any more, it seals
-// its journal and says that it is drained. It accepts stores until an admin removes it.
+// A node that drains loses its shards to the ring's repair, or to a reseal if a move would weaken
+// their pack. When no shard names it any more and no pack is weak, it seals its journal and says
+// that it is drained. It accepts stores until an admin removes it.
 
 // Run does this node's part of its own drain and removal until ctx ends.
 func (du *Duties) Run(ctx context.Context) {
@@ -86,6 +87,9 @@ func (du *Duties) drain(ctx context.Context) error {
 	}
 	if plant.Is(plant.DrainedEarly) {
 		return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
+	}
+	if s := du.repair(); s.Outdated || s.Weak > 0 {
+		return drainWait{fmt.Errorf("weak packs left to reseal: %d", s.Weak)}
 	}
 	studies, err := du.emptyJournal(ctx)
 	du.refills += min(studies, 1)

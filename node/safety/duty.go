@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/repair"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/typed"
@@ -70,6 +71,8 @@ type DutiesConfig struct {
 	Journal  Journal
 	// Seal seals a study now and waits for the result.
 	Seal func(ctx context.Context, study string) error
+	// Repair returns the result of this node's last survey of the packs.
+	Repair func() repair.Status
 	// Callers returns the last call of each AE at this node, in a new map. It may be nil.
 	Callers func() map[string]time.Time
 }
@@ -82,6 +85,7 @@ type Duties struct {
 	policy   *Policy
 	journal  Journal
 	seal     func(context.Context, string) error
+	repair   func() repair.Status
 	callers  func() map[string]time.Time
 
 	leaving atomic.Int32 // removals for which this node refuses stores
@@ -90,7 +94,10 @@ type Duties struct {
 
 // NewDuties returns the Duties of the assessor's ring. Call Run so that this node can be drained.
 func NewDuties(cfg DutiesConfig) *Duties {
-	return &Duties{view: cfg.Assessor.view, assessor: cfg.Assessor, policy: cfg.Assessor.policy, journal: cfg.Journal, seal: cfg.Seal, callers: cfg.Callers}
+	return &Duties{
+		view: cfg.Assessor.view, assessor: cfg.Assessor, policy: cfg.Assessor.policy,
+		journal: cfg.Journal, seal: cfg.Seal, repair: cfg.Repair, callers: cfg.Callers,
+	}
 }
 
 // duties are the words of the command line for what a node is to do.
@@ -173,15 +180,12 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 			return r, err
 		}
 	}
-	if duty == catalog.DutyCordoned || duty == catalog.DutyDraining {
-		before[at].Cordoned, before[at].Draining = false, false
-		if promise := du.policy.promise(); place.Check(before, promise) == nil && place.Check(then, promise) != nil {
-			r.Stops = append(r.Stops, belowTarget(du.assessor.newPacksSurvive(then), promise))
-		}
-	}
 	var keep catalog.Command
 	if act == "replace" && m.Role == catalog.RoleData && du.cat.Reached(setting.EditionVacancies) {
 		keep, r.KeepsPlace = du.topo.KeepPlace(m)
+	}
+	if duty == catalog.DutyCordoned || duty == catalog.DutyDraining || act == "remove" {
+		r.Stops = append(r.Stops, du.policy.promiseStops(before, then, at, duty)...)
 	}
 	if shrinks && !r.KeepsPlace {
 		if err := du.addCost(ctx, m.ID, duty, &r); err != nil {
@@ -289,6 +293,11 @@ func (du *Duties) mayChange(m catalog.Node, duty catalog.Duty, live bool, now ca
 		lost := "images of " + plural(r.Lost, "study", "studies") + " are lost for good"
 		return refuse(heading, append([]string{lost}, r.Stops...),
 			"Bring the node back, or wait for the repair to finish. To accept the loss, add --force.")
+	}
+	if len(r.Stops) > 0 && duty == catalog.DutyRemoved && !live {
+		return refuse(heading, r.Stops,
+			"First add a node, or start any node that is down. If a new machine will come, use osteon node replace.\n"+
+				"To proceed anyway, add --force.")
 	}
 	if len(r.Stops) > 0 {
 		return refuse(heading, r.Stops,

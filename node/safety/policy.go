@@ -68,7 +68,7 @@ func (pol *Policy) Floor(nodes []place.Node) place.Survive {
 	return commitFloor(nodes)
 }
 
-// promise is the least that data must survive before an admin is asked: what was set, else what Storage Commitment wants.
+// promise is the least that new data must survive during a cordon: what was set, else what Storage Commitment wants.
 func (pol *Policy) promise() place.Survive {
 	if s := pol.Survive(); s != place.SurviveAuto {
 		return s

@@ -22,14 +22,18 @@ type Preflight struct {
 
 // Preflight compares the ring with one that has only the nodes in then, with the given voters. It
 // also counts the shards and copies in the slots that inQuestion selects. The shards of the node
-// leaving, unless it is zero, move to other nodes first. An empty archive survives what a new pack
-// would.
+// leaving, unless it is zero, move to other nodes first, or their packs are resealed. An empty
+// archive survives what a new pack would.
 func (as *Assessor) Preflight(ctx context.Context, then []place.Node, voters map[place.NodeID]bool, leaving place.NodeID, inQuestion func(place.Slot) bool) (f Preflight, err error) {
 	now := as.topo.Placed()
 	f.Now, f.After = as.RingSurvival(now, as.member.Voters()), as.RingSurvival(then, voters)
 	before, after := weakest{nodes: now, lost: place.Lost(now)}, weakest{nodes: then, lost: place.Lost(then), leaving: leaving}
 	if !leaving.IsZero() {
 		after.nodes = as.reserve(ctx, then).Limit(then, 0)
+		after.before, after.goal, after.resealed = now, place.Goal(then, as.policy.Survive()), f.After.Data
+		for _, rule := range as.policy.Rules() {
+			after.ruled = append(after.ruled, place.Goal(then, rule.Survive))
+		}
 	}
 	lostCopies, lostDisks := map[string]bool{}, place.Lost(now)
 	weigh := func(g place.Geometry, p place.Placement) (concerned int, isLost bool) {
@@ -170,6 +174,11 @@ type weakest struct {
 	leaving place.NodeID    // zero, or a node whose shards go to these first
 	found   place.Survive
 	tried   map[string]bool
+
+	// These matter only if a node leaves.
+	before         []place.Node    // with that node
+	goal, resealed place.Survive   // what a pack without a rule must survive, and does after a reseal
+	ruled          []place.Survive // what the rules ask for
 }
 
 // triedMax bounds the placements that are remembered; more are tried again.
@@ -216,28 +225,44 @@ func (w *weakest) note(g place.Geometry, p place.Placement) {
 		w.tried = map[string]bool{}
 	}
 	w.tried[string(key)] = true
-	if !w.leaving.IsZero() {
-		p = w.moved(g, p)
-	}
-	s := place.Survives(g, p, func(id place.NodeID) bool {
+	moves := w.moves(g, p)
+	s := place.Survives(g, place.Moved(p, moves...), func(id place.NodeID) bool {
 		return slices.ContainsFunc(w.nodes, func(m place.Node) bool { return m.ID == id && m.Live })
 	})
+	if len(moves) > 0 {
+		s = w.afterReseal(g, p, moves, s)
+	}
 	if w.found == "" || !s.Meets(w.found) {
 		w.found = s
 	}
 }
 
-// moved is a placement once repair has moved what was at the node that leaves.
-func (w *weakest) moved(g place.Geometry, p place.Placement) place.Placement {
+// afterReseal returns what a pack survives if a reseal takes the place of moves that would break
+// its promise. moved is what it survives after the moves. A group of packs names no study, so the
+// promise is taken to be the strongest level in use that the pack meets.
+func (w *weakest) afterReseal(g place.Geometry, p place.Placement, moves []place.Move, moved place.Survive) place.Survive {
+	whole, goal, resealed := place.Survives(g, p, nil), w.goal, w.resealed
+	for _, level := range w.ruled {
+		if whole.Meets(level) && (level.Meets(goal) || !whole.Meets(goal)) {
+			goal, resealed = level, level
+		}
+	}
+	if place.Kept(g, p, moves, w.before).Meets(goal) {
+		return moved
+	}
+	return resealed
+}
+
+// moves returns the moves that take a pack off the node that leaves.
+func (w *weakest) moves(g place.Geometry, p place.Placement) []place.Move {
+	if w.leaving.IsZero() {
+		return nil
+	}
 	var away []int
 	for i, slot := range p {
 		if slot.Node == w.leaving {
 			away = append(away, i)
 		}
 	}
-	q := slices.Clone(p)
-	for _, m := range place.Moves(g, p, away, w.nodes, nil) {
-		q[m.Index] = m.To
-	}
-	return q
+	return place.Moves(g, p, away, w.nodes, nil)
 }

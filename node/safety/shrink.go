@@ -59,10 +59,7 @@ func (r *resealing) add(p catalog.Pack, away []int, want place.Survive) {
 	for _, slot := range old {
 		r.growth[slot.Node] -= shard
 	}
-	p.Placement = slices.Clone(old)
-	for _, m := range place.Moves(p.Geometry, old, away, r.nodes, p.ID[:]) {
-		p.Placement[m.Index] = m.To
-	}
+	p.Placement = place.Moved(old, place.Moves(p.Geometry, old, away, r.nodes, p.ID[:])...)
 	size, slots := shard, p.Placement
 	if plan, err := place.Choose(r.nodes, want, p.ID[:]); err == nil && seal.WouldReseal(p, plan, r.nodes) {
 		size, slots = shard*float64(p.Geometry.K)/float64(plan.Geometry.K), plan.Placement

@@ -93,6 +93,7 @@ test("a drain shows as a job, and can be cancelled", async (t) => {
   await press(page, "Drain");
   await rowOf(page, "Reading stored images").waitFor();
   await shot(page, "node-drain");
+  await page.getByLabel("I accept these risks").check(); // two sites survive less than three
   await confirm(page, "Drain", "new hardware");
   await rowOf(page, "c1").getByText("Draining").waitFor();
   await shot(page, "nodes");
