@@ -11,6 +11,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/raft/link"
 )
 
 var (
@@ -156,6 +157,7 @@ type replication struct {
 	lastStart time.Time // of the newest attempt
 	brokeAt   time.Time // when a copy that moved has failed
 	hasRaced  bool      // the copy that moves has outrun another
+	rerouted  bool      // see reroute
 }
 
 type partnerResult struct {
@@ -167,7 +169,8 @@ type partnerResult struct {
 // acknowledgement rule when nobody is left or the wait is over. Half of the wait is all that other sites have for
 // themselves: then a node of this site is asked too, so that a silent cut through many of them ends with a copy here
 // and not with a refusal. Before a refusal, whoever gossip still holds for alive is asked again: a connection to a node
-// that was started again, or that a dying leader took along, breaks once. No refusal comes while a copy still moves.
+// that was started again, or that a dying leader took along, breaks once. No refusal comes while a copy still moves,
+// or before a silent copy was tried on another route.
 func (r *replication) settle(ctx context.Context, order []place.Node, first *partner) (Acked, error) {
 	cfg := r.store.cfg.Ack
 	self := r.store.cfg.Self
@@ -196,6 +199,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 	left := cfg.Wait - cfg.Wait/answerShare - r.store.cfg.Now().Sub(r.began)
 	deadline := time.NewTimer(max(left, cfg.SecondAfter)) // a slow own disk leaves partners their time all the same
 	defer deadline.Stop()
+	anew := min(cfg.Wait, answerMax-(cfg.Wait-left)-max(left, cfg.SecondAfter)) // the wait on another route
 	halftime := time.NewTimer(max(left, cfg.SecondAfter) / 2)
 	defer halftime.Stop()
 	slow := time.NewTimer(firstLook)
@@ -251,10 +255,15 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				r.startHere()
 			}
 		case <-deadline.C:
-			if result, err := r.decide(acked, sameSite); err == nil || !r.isUnderWay() {
+			switch result, err := r.decide(acked, sameSite); {
+			case err != nil && r.isUnderWay():
+				anew -= cfg.Wait / answerShare
+				deadline.Reset(cfg.Wait / answerShare)
+			case err != nil && anew > 0 && r.reroute():
+				deadline.Reset(anew)
+			default:
 				return result, err
 			}
-			deadline.Reset(cfg.Wait / answerShare)
 		case <-ctx.Done():
 			return Acked{}, fmt.Errorf("wait for a second copy: %w", ctx.Err())
 		}
@@ -282,6 +291,25 @@ func (r *replication) mayAskAgain() bool {
 
 func (r *replication) askAgain() {
 	r.waiting, r.again = slices.Concat(r.waiting, r.again), nil
+}
+
+// reroute sends the silent copies again if their holders answer the link, and reports whether any
+// does. The route of such a copy has broken, and finding another one has used up the wait. It does
+// that only once.
+func (r *replication) reroute() bool {
+	answers := r.store.cfg.Answers
+	if r.rerouted || answers == nil {
+		return false
+	}
+	for id, a := range r.running {
+		if answers(id) {
+			r.store.dropStreams(id)
+			a.isOutrun, r.rerouted = true, true
+			a.cancel()
+		}
+	}
+	r.rerouted = r.rerouted || slices.ContainsFunc(r.again, func(n place.Node) bool { return answers(n.ID) })
+	return r.rerouted
 }
 
 // startHere asks a node of this site unless one is being asked already.
@@ -326,7 +354,13 @@ func (r *replication) decide(acked Acked, sameSite bool) (Acked, error) {
 }
 
 // start copies the committed instance from this node's journal to node.
-func (r *replication) start(node place.Node) { r.feed(r.store.startPartner(r.ctx, node)) }
+func (r *replication) start(node place.Node) {
+	class := link.ClassBulk
+	if r.rerouted { // only QUIC changes its route, and a blocked TCP connection stays open for long
+		class = link.ClassShard
+	}
+	r.feed(r.store.startPartnerOn(r.ctx, node, class))
+}
 
 // feed gives a partner what it lacks of the committed instance.
 func (r *replication) feed(p *partner) {

@@ -42,6 +42,7 @@ const (
 	refusesOnce           // the first stream cannot be opened
 	diesOnce              // as dies, on the first stream
 	diesOnceDurable       // as diesDurable, on the first stream
+	blocksTCP             // as stalls, for the streams that the link sends over TCP
 )
 
 const faultAfter = 300_000
@@ -114,6 +115,11 @@ func (m meshOf) OpenStream(ctx context.Context, id place.NodeID, class link.Clas
 		return nil, link.ErrUnreachable
 	}
 	f := to.faultOf()
+	if f == blocksTCP && class == link.ClassBulk {
+		f = stalls
+	} else if f == blocksTCP {
+		f = healthy
+	}
 	switch f {
 	case refuses:
 		return nil, link.ErrUnreachable

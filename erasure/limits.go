@@ -28,6 +28,8 @@ const (
 	slowForMax = 5 * time.Minute
 	// answerShare is the part of Ack.Wait that is left for the answer itself: a sender hears within Ack.Wait.
 	answerShare = 20
+	// answerMax bounds the time until a sender hears, when a copy waits for a new route (P2).
+	answerMax = 4500 * time.Millisecond
 	// localCommitMax bounds the wait for this node's own disk; beyond it the sender is told to retry (P2:
 	// no single fault delays a response by more than 5 s, the wait for a partner included).
 	localCommitMax = 3 * time.Second

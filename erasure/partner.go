@@ -49,6 +49,7 @@ var (
 // stalls the receipt for longer than Ack.SecondAfter.
 type partner struct {
 	node   place.Node
+	class  link.Class
 	store  *Store
 	cancel context.CancelFunc
 	queue  chan partnerMessage
@@ -77,9 +78,13 @@ type partnerMessage struct {
 }
 
 func (s *Store) startPartner(ctx context.Context, node place.Node) *partner {
+	return s.startPartnerOn(ctx, node, link.ClassBulk)
+}
+
+func (s *Store) startPartnerOn(ctx context.Context, node place.Node, class link.Class) *partner {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &partner{
-		node: node, store: s, cancel: cancel, isBulk: flow.ClassOf(ctx) == flow.Background,
+		node: node, class: class, store: s, cancel: cancel, isBulk: flow.ClassOf(ctx) == flow.Background,
 		queue: make(chan partnerMessage, parcelsQueuedMax),
 		dead:  make(chan struct{}),
 	}
@@ -191,7 +196,7 @@ func (p *partner) wait() error {
 }
 
 func (p *partner) run(ctx context.Context) error {
-	to := streamTo{p.node.ID, appendVersion, p.isBulk}
+	to := streamTo{p.node.ID, p.class, appendVersion, p.isBulk}
 	if p.store.cfg.PeersReport() {
 		to.version = appendVersionReports
 	}
@@ -322,6 +327,7 @@ type streamPool struct {
 // streamTo tells streams apart, because one keeps the version with which it was opened.
 type streamTo struct {
 	node    place.NodeID
+	class   link.Class
 	version byte
 	isBulk  bool
 }
@@ -340,7 +346,7 @@ func (s *Store) appendStream(ctx context.Context, to streamTo) (st link.Stream, 
 	if !to.isBulk {
 		ctx = flow.With(ctx, func() flow.Class { return flow.Store })
 	}
-	st, err = s.cfg.Mesh.OpenStream(ctx, to.node, link.ClassBulk, link.KindJournalAppend)
+	st, err = s.cfg.Mesh.OpenStream(ctx, to.node, to.class, link.KindJournalAppend)
 	if err != nil {
 		return nil, false, err
 	}

@@ -50,7 +50,7 @@ const (
 // Ack is the acknowledgement rule (design P1). The zero value is the default rule.
 type Ack struct {
 	// Wait bounds the time from the last byte to the answer while another site is waited for. Default 2 s.
-	// In place of a refusal, it begins again with each report of progress.
+	// In place of a refusal, it begins again with each report of progress, and once for a new route.
 	Wait time.Duration
 	// SecondAfter is when a second partner is tried. Default 500 ms.
 	SecondAfter time.Duration
@@ -80,6 +80,9 @@ type Config struct {
 	// RoundTrip returns the current round-trip time to a node, if it is known. nil: all sites are
 	// equally near.
 	RoundTrip func(place.NodeID) (time.Duration, bool)
+	// Answers reports whether the mesh has a route on which a node answers. nil: no copy is sent again
+	// on another route.
+	Answers func(place.NodeID) bool
 	// Settled reports whether Topology has come up with the ring since this node started: until then nodes
 	// and sites may be missing from it. nil: always.
 	Settled func() bool

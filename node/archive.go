@@ -95,7 +95,7 @@ func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Stor
 			Wait: time.Duration(n.cfg.Ack.Wait), Degraded: erasure.Degraded(n.cfg.Ack.Degraded), Single: n.cfg.Ack.Single,
 		},
 		Journal:  erasure.JournalLimits{SegmentBytes: n.cfg.Journal.SegmentBytes, HotBytes: n.cfg.Journal.HotBytes, HotInstances: n.cfg.Journal.HotInstances, HotAge: time.Duration(n.cfg.Journal.HotAge)},
-		Topology: n.member.Topology().Placed, Settled: n.member.CaughtUp, RoundTrip: n.member.Link().RTT,
+		Topology: n.member.Topology().Placed, Settled: n.member.CaughtUp, RoundTrip: n.member.Link().RTT, Answers: n.member.Link().Answers,
 		Held: func(key journal.Key, note []byte, from place.NodeID) {
 			cb.Held([32]byte(key), note, from)
 		},

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -34,6 +35,7 @@ type routing struct {
 
 	dialled     time.Duration // for how long dials have gone unanswered
 	searching   bool
+	found       bool          // the peer has answered the search, and the connection is being made
 	pause, rest time.Duration // between two searches, and what is left of it
 }
 
@@ -218,6 +220,10 @@ func (rt router) search(node place.NodeID, routes []route, connected bool) error
 	if first == nil {
 		return ErrUnreachable
 	}
+	rt.mu.Lock()
+	p := rt.peer(node)
+	p.found = true
+	rt.mu.Unlock()
 	// The node is up. It may have been busy or away until now, so UDP gets another chance.
 	if connected {
 		time.Sleep(routeLook)
@@ -225,7 +231,6 @@ func (rt router) search(node place.NodeID, routes []route, connected bool) error
 		_ = rt.try(node, &dial{}, routeHeadStart)
 	}
 	rt.mu.Lock()
-	p := rt.peer(node)
 	needless := p.works(p.route)
 	rt.mu.Unlock()
 	if needless {
@@ -271,7 +276,7 @@ func (rt router) searched(p *peer, err error) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	p.pause = min(max(2*p.pause, backoffFirst), routePauseMax)
-	p.searching, p.rest = false, p.pause
+	p.searching, p.found, p.rest = false, false, p.pause
 	for _, d := range p.dialing {
 		if d != nil && isAnswer(err) {
 			d.finish(nil, err)
@@ -292,6 +297,14 @@ func (rt router) try(node place.NodeID, d *dial, patience time.Duration) error {
 		rt.wg.Go(func() { rt.serve(c) }) // ends with the connection
 	}
 	return err
+}
+
+// Answers reports whether a node answers on any route, even if streams do not take that route yet.
+func (l *Link) Answers(node place.NodeID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.peers[node]
+	return p != nil && (p.found || slices.ContainsFunc(slices.Collect(maps.Keys(p.routes)), p.works))
 }
 
 // routeTo returns the route that new streams to a node take.
