@@ -1,7 +1,6 @@
 package dicomsvc
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -14,12 +13,8 @@ import (
 // This file wires the background services that look after stored data.
 
 func (a *Archive) sealConfig() seal.Config {
-	var copyKeep time.Duration
-	if a.cfg.Copy.To != nil {
-		copyKeep = cmp.Or(a.cfg.Copy.Keep, offsite.KeepDefault)
-	}
 	return seal.Config{
-		Directory: a.cfg.Directory, CopyKeep: copyKeep,
+		Directory: a.cfg.Directory, CopyKeep: func() time.Duration { return a.copier.Keeps() },
 		CopyWaits: func() time.Time { s, _ := a.copier.Status(); return s.Oldest },
 		Policy:    a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
 		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: a.commitments,
@@ -47,7 +42,7 @@ func (a *Archive) repairConfig() repair.Config {
 func (a *Archive) scrubberConfig() repair.ScrubberConfig {
 	return repair.ScrubberConfig{
 		Policy: a.cfg.Scrub, Ring: a.ring, Catalog: a.catalog, Meter: &a.meter, Local: a.cfg.Local,
-		HasCopy: a.cfg.Copy.To != nil, Now: a.cfg.Now, Log: a.cfg.Log,
+		HasCopy: func() bool { return a.copier.Keeps() > 0 }, Now: a.cfg.Now, Log: a.cfg.Log,
 	}
 }
 
@@ -68,7 +63,7 @@ func (a *Archive) offsiteConfig() offsite.Config {
 type lateCopier struct{ archive *Archive }
 
 func (l lateCopier) Answers(ctx context.Context) bool {
-	return l.archive.cfg.Copy.To != nil && l.archive.copier.Answers(ctx)
+	return l.archive.copier.Answers(ctx)
 }
 
 func (l lateCopier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {

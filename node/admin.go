@@ -26,7 +26,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Outbox: n.hospital.Outbox(), Display: n.hospital.Display(),
 		OHIF:       ohif.Included(),
 		AuditStore: n.audit.store, Replicas: n.audit.replicas, Recorder: n.audit.recorder,
-		Copier: a.Offsite(), CopyTo: n.offRing.Bucket, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot,
+		Copier: a.Offsite(), AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot,
 		Demo:     n.cfg.HTTP.Demo,
 		Transfer: n.transfer,
 		ShareURL: n.servers.ShareURL, Addresses: n.servers.Addresses,

@@ -127,12 +127,25 @@ func openCopy(c *config.CopyConfig, env config.Env) (*bucket.Bucket, error) {
 func (n *Node) copyPolicy() offsite.Policy {
 	c := &n.cfg.Copy
 	return offsite.Policy{
-		To: n.offRing.Bucket, Keep: time.Duration(c.Keep), Lock: n.offRing.Lock, LockFrom: n.member.Clocks().Machine, Rate: c.Rate,
+		To: n.offRing.Bucket(), Keep: time.Duration(c.Keep), Lock: n.offRing.Locks(), LockFrom: n.member.Clocks().Machine, Rate: c.Rate,
 		Keys: func(ctx context.Context, until time.Time) (bool, error) {
-			return n.keys.CopyEscrow(ctx, n.offRing.Bucket, until)
+			return n.keys.CopyEscrow(ctx, n.offRing.Bucket(), until)
 		},
 		KeysName: keys.EscrowFile, KeysWritten: n.keys.EscrowWritten,
 	}
+}
+
+// awaitCopy begins the off-ring copy of a node that has no location yet, once the ring has one. It
+// then writes the backup there until ctx ends.
+func (n *Node) awaitCopy(ctx context.Context) {
+	if !n.offRing.Await(ctx) {
+		return
+	}
+	to, copier := n.offRing.Bucket(), n.archive.Offsite()
+	copier.Begin(to, n.offRing.Locks())
+	n.backups.UseCopy(to, copier.LockFor())
+	n.env.Log.Info("node uses the ring's location of the off-ring copy", "to", to.String())
+	n.member.Jobs().Run(ctx, nil, n.backups.CopyJob())
 }
 
 func (n *Node) repairPolicy() repair.Policy {

@@ -20,7 +20,7 @@ func (n *Node) newBackups() *backup.Keeper {
 			return m.Identity().Save(n.env.FS, saved)
 		},
 		AuditSizes: n.audit.replicas.Sizes, WriteAudit: n.audit.replicas.WriteBackupSince,
-		Copy: n.offRing.Bucket, LockFor: n.archive.Offsite().LockFor(), Shards: n.archive.Offsite(),
+		Copy: n.offRing.Bucket(), LockFor: n.archive.Offsite().LockFor(), Shards: n.archive.Offsite(),
 		Tends: func(ctx context.Context) (bool, error) {
 			if err := m.CheckQuorum(ctx); err != nil { // a site that is cut off leaves the copy to the others
 				return false, nil

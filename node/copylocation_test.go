@@ -42,6 +42,11 @@ func unmount(t *testing.T, share string) {
 
 func directory(path string) string { return fmt.Sprintf(`{"to":%q}`, path) }
 
+// awaitCopier waits until a node has a location for its off-ring copy.
+func awaitCopier(t *testing.T, n *running) {
+	await(t, "the node has a location", func() bool { _, there := n.archive.Offsite().Status(); return there })
+}
+
 func TestAnAdminCannotEndACopyThatWorks(t *testing.T) {
 	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
@@ -131,36 +136,39 @@ func TestTheLocationOfTheCopyIsTestedBeforeItIsStored(t *testing.T) {
 		`{"to":"/mnt","lock":true}`:  "takes no endpoint",
 	} {
 		code, text := askWith(t, n, token, "PUT", "/api/v1/copy/location", body)
-		if code != http.StatusBadRequest || !strings.Contains(text, want) || n.offRing.IsPending() {
+		if code != http.StatusBadRequest || !strings.Contains(text, want) || n.offRing.Bucket() != nil {
 			t.Errorf("%s: got %d %s, want %q and no change", body, code, text, want)
 		}
 	}
-	if code, text := askWith(t, n, token, "PUT", "/api/v1/copy/location", inBucket("good")); code >= 300 || !n.offRing.IsPending() {
+	if code, text := askWith(t, n, token, "PUT", "/api/v1/copy/location", inBucket("good")); code >= 300 {
 		t.Fatalf("a good location: %d %s", code, text)
 	}
-	for path, want := range map[string]string{"/api/v1/status": "copy/pending", "/api/v1/support": "copy/pending", "/api/v1/audit": "s3://copy/a"} {
-		if _, text := askWith(t, n, token, "GET", path, ""); !strings.Contains(text, want) || strings.Contains(text, secret) {
-			t.Errorf("%s lacks %q or shows the secret: %.2000s", path, want, text)
-		}
+	if awaitCopier(t, n); n.offRing.IsPending() {
+		t.Error("the node wants a restart for its first location")
 	}
 
 	locked := setting.Location{To: "s3://copy/a", Endpoint: service.URL, Region: "r", AccessKey: "old", SecretKey: secret, Lock: true}
 	if err := n.member.Do(t.Context(), n.member.System(), setting.CopyLocation.Put(locked)); err != nil {
 		t.Fatal(err)
 	}
+	for path, want := range map[string]string{"/api/v1/status": "copy/pending", "/api/v1/support": "copy/pending", "/api/v1/audit": "s3://copy/a"} {
+		if _, text := askWith(t, n, token, "GET", path, ""); !strings.Contains(text, want) || strings.Contains(text, secret) {
+			t.Errorf("%s lacks %q or shows the secret: %.2000s", path, want, text)
+		}
+	}
 	if code, text := askWith(t, n, token, "PUT", "/api/v1/copy/location", inBucket("good")); !strings.Contains(text, "object lock") {
 		t.Errorf("new keys without the lock: got %d %s, want a refusal", code, text)
 	}
 
 	next, err := copysetting.Open(n.member, nil, false, nil)
-	if err != nil || next.IsPending() || next.Bucket.String() != "s3://copy/a at "+service.URL {
+	if err != nil || next.IsPending() || next.Bucket().String() != "s3://copy/a at "+service.URL {
 		t.Fatalf("the next start opens %+v (%v), want the stored location", next, err)
 	}
 	configured, err := openCopy(&config.CopyConfig{To: t.TempDir()}, n.env)
 	if err == nil {
 		next, err = copysetting.Open(n.member, configured, false, nil)
 	}
-	if err != nil || next.IsPending() || next.Bucket != configured {
+	if err != nil || next.IsPending() || next.Bucket() != configured {
 		t.Errorf("with copy.to, the node opens %+v (%v), want the configured location", next, err)
 	}
 }
@@ -179,7 +187,7 @@ func TestNoCopyBeginsOnAnEmptyMountPoint(t *testing.T) {
 	if err != nil {
 		t.Fatalf("the node does not start without its share: %v", err)
 	}
-	err = next.Bucket.Put(t.Context(), "ring", 1, strings.NewReader("x"), time.Time{})
+	err = next.Bucket().Put(t.Context(), "ring", 1, strings.NewReader("x"), time.Time{})
 	if left, _ := os.ReadDir(share); len(left) > 0 || !strings.Contains(fmt.Sprint(err), "mounted") {
 		t.Errorf("got %v and the files %v, want a refusal that names the mount", err, left)
 	}
@@ -189,6 +197,10 @@ func TestANodeRestartsForTheCopyOnlyIfTheCallerAcceptsWhatStops(t *testing.T) {
 	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	token := roleToken(t, client, admin.HTTPTokenRequest{Name: "admin", Roles: []string{"admin"}})
+	if code, text := askWith(t, n, token, "PUT", "/api/v1/copy/location", directory(mountedShare(t))); code >= 300 {
+		t.Fatal(text)
+	}
+	awaitCopier(t, n)
 	var restarts atomic.Int32
 	choice, err := copysetting.Open(n.member, nil, false, func() { restarts.Add(1) })
 	if err != nil {

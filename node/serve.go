@@ -77,6 +77,7 @@ func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 	loops.Go(func() {
 		n.member.Jobs().Run(flow.InBackground(tenure), nil, append(n.backups.Jobs(), n.restorer.Jobs()...)...)
 	})
+	loops.Go(func() { n.awaitCopy(flow.InBackground(tenure)) })
 	loops.Go(func() { n.member.Jobs().Run(run, nil, n.renewal...) })
 	loops.Go(func() { n.hospital.Run(tenure) })
 	loops.Go(func() { n.transfer.Run(tenure) })

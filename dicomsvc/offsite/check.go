@@ -61,7 +61,7 @@ func (k *copyChecker) checkDue(ctx context.Context) error {
 	if marker, err := setting.CopyPlace.Key(c.placeID()).Get(c.cfg.Catalog); err == nil && k.checkAt.IsZero() {
 		k.checkAt, k.renewAt = c.loadDue(dueCheck, marker), c.loadDue(dueRenew, marker)
 	}
-	renew := c.policy.Lock && !now.Before(k.renewAt) && !setting.Rehearsing(c.cfg.Catalog)
+	renew := c.locks() && !now.Before(k.renewAt) && !setting.Rehearsing(c.cfg.Catalog)
 	if now.Before(k.checkAt) && !renew {
 		return errors.Join(k.checkErr, k.renewErr)
 	}
@@ -133,7 +133,7 @@ func (p *copyPass) run(ctx context.Context) error {
 	if err := p.checkShards(ctx); err != nil {
 		return err
 	}
-	v, text, err := findMarker(ctx, c.policy.To, p.marker)
+	v, text, err := findMarker(ctx, c.to(), p.marker)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (p *copyPass) checkShards(ctx context.Context) error {
 	var workers errgroup.Group
 	workers.SetLimit(copyCheckAtOnce)
 	defer func() { _ = workers.Wait() }() // workers put their errors into p
-	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.to().ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return err
 		}
@@ -270,7 +270,7 @@ func (p *copyPass) holdsShard(ctx context.Context, v bucket.Version, pack *catal
 	key := bucket.Version{Name: v.Name, ID: v.ID, ETag: v.ETag}
 	is, known := p.wasShards[key]
 	if !known {
-		is, err = holdsShard(ctx, p.copies.policy.To, v, pack, i, p.copies.overLine(ctx, flow.In, nil))
+		is, err = holdsShard(ctx, p.copies.to(), v, pack, i, p.copies.overLine(ctx, flow.In, nil))
 	}
 	if err == nil {
 		p.locked(func() { p.isShards[key] = is })
@@ -295,7 +295,7 @@ func (p *copyPass) alarm(what string) {
 func (p *copyPass) retain(ctx context.Context, versions ...bucket.Version) {
 	c := p.copies
 	for _, v := range versions {
-		if err := c.policy.To.RenewVersion(ctx, v, c.lockFrom(c.cfg.Now()), c.policy.Keep); err != nil && !errors.Is(err, bucket.ErrNotFound) {
+		if err := c.to().RenewVersion(ctx, v, c.lockFrom(c.cfg.Now()), c.policy.Keep); err != nil && !errors.Is(err, bucket.ErrNotFound) {
 			p.locked(func() { p.unrenewed, p.lockErr = p.unrenewed+1, err })
 		}
 	}
@@ -307,7 +307,7 @@ func (p *copyPass) retainKeys(ctx context.Context) error {
 	if !p.renew || c.policy.KeysName == "" || !p.hasOwn && !c.cfg.Ring.Restoring() {
 		return nil
 	}
-	all, err := c.policy.To.Versions(ctx, c.policy.KeysName)
+	all, err := c.to().Versions(ctx, c.policy.KeysName)
 	if all = bucket.WithContent(all); len(all) > 0 {
 		c.mu.Lock()
 		own := c.keys

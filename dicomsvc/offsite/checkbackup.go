@@ -13,7 +13,7 @@ import (
 // checkBackup raises the alarm for files of the continuous backup that are hidden or overwritten.
 // The ring writes each of them once, and removes it with all its versions. Their writer locks them.
 func (p *copyPass) checkBackup(ctx context.Context) error {
-	to := p.copies.policy.To
+	to := p.copies.to()
 	if to.IsDirectory() { // it has no versions to compare
 		return nil
 	}
@@ -46,8 +46,8 @@ func (p *copyPass) sameBytes(ctx context.Context, v, original bucket.Version) (b
 	key := bucket.Version{Name: v.Name, ID: v.ID, ETag: v.ETag}
 	same, known := p.wasShards[key]
 	if !known {
-		have, err1 := sumOf(ctx, p.copies.policy.To, v)
-		want, err2 := sumOf(ctx, p.copies.policy.To, original)
+		have, err1 := sumOf(ctx, p.copies.to(), v)
+		want, err2 := sumOf(ctx, p.copies.to(), original)
 		if err := errors.Join(err1, err2); err != nil {
 			return false, err
 		}

@@ -15,7 +15,7 @@ import (
 // CopyBack makes the missing and damaged shards of this node during a restore, and records the
 // result in the status. A running node needs no such call, because its scrubber does that work.
 func (c *Copier) CopyBack(ctx context.Context) (failed error) {
-	if c.policy.To == nil || !c.cfg.Ring.Restoring() {
+	if c.to() == nil || !c.cfg.Ring.Restoring() {
 		return nil
 	}
 	back := BackStatus{Looked: c.cfg.Now()}

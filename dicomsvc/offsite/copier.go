@@ -148,9 +148,11 @@ type Config struct {
 type Copier struct {
 	cfg         Config
 	self        place.NodeID
-	policy      Policy
-	marked      string // what its marker says
-	id          uint64 // of the place, for the records of what is there
+	policy      Policy                 // read To and Lock through to and locks
+	late        atomic.Pointer[Policy] // set by Begin
+	located     chan struct{}          // closed when the Copier has a location
+	marked      string                 // what its marker says
+	id          uint64                 // of the place, for the records of what is there
 	pace        *flow.Pace
 	search      search
 	made        int64 // what repair had brought here by the last round, which may not be in the copy
@@ -175,36 +177,59 @@ type Copier struct {
 	answer   *answer                     // the last question of Answers
 }
 
-// New returns a Copier. Without Policy.To it copies nothing.
+// New returns a Copier. Without Policy.To it copies nothing until Begin is called.
 func New(cfg Config) *Copier {
-	c := &Copier{cfg: cfg, self: cfg.Ring.Self(), policy: cfg.Policy}
-	if c.policy.To == nil {
-		return c
-	}
+	c := &Copier{cfg: cfg, self: cfg.Ring.Self(), policy: cfg.Policy, located: make(chan struct{})}
 	c.policy.Keep = cmp.Or(c.policy.Keep, KeepDefault)
 	c.policy.Rate = cmp.Or(c.policy.Rate, 16<<20)
-	c.status.To, c.done, c.eraseAt = c.policy.To.String(), make(chan struct{}), map[place.EncodeID]time.Time{}
+	c.done, c.eraseAt = make(chan struct{}), map[place.EncodeID]time.Time{}
 	c.checker.copies = c
 	c.pace = cfg.Meter.Scheduler().Pace(cfg.Now)
+	if c.policy.To != nil {
+		c.Begin(c.policy.To, c.policy.Lock)
+	}
 	return c
+}
+
+// Begin gives a Copier without Policy.To its location. Call it at most once. Run may have started.
+func (c *Copier) Begin(to *bucket.Bucket, lock bool) {
+	c.note(func(s *Status) { s.To = to.String() })
+	c.late.Store(&Policy{To: to, Lock: lock})
+	close(c.located)
+}
+
+// to returns the location. It changes at most once, from nil to a bucket.
+func (c *Copier) to() *bucket.Bucket { return cmp.Or(c.late.Load(), &c.policy).To }
+
+func (c *Copier) locks() bool { return cmp.Or(c.late.Load(), &c.policy).Lock }
+
+// Keeps returns how long the copy keeps what the ring has given up. It is zero without a location.
+func (c *Copier) Keeps() time.Duration {
+	if c.to() == nil {
+		return 0
+	}
+	return c.policy.Keep
 }
 
 // Status returns this node's progress, and false if no copy is configured.
 func (c *Copier) Status() (Status, bool) {
+	if c.to() == nil {
+		return Status{}, false
+	}
 	c.mu.Lock()
 	s := c.status
 	c.mu.Unlock()
-	if c.policy.To != nil && c.cfg.Back != nil {
+	if c.cfg.Back != nil {
 		if back := c.cfg.Back(); !back.Looked.Before(s.Back.Looked) {
 			s.Back = back
 		}
 	}
-	if s.Restoring = c.policy.To != nil && c.cfg.Ring.Restoring(); !s.Restoring {
+	if s.Restoring = c.cfg.Ring.Restoring(); !s.Restoring {
 		if s.Back.Stranded = 0; s.Back.Left == 0 {
 			s.Back = BackStatus{}
 		}
 	}
-	return s, c.policy.To != nil
+	return s, true
 }
 
 func (c *Copier) note(f func(*Status)) {
@@ -216,10 +241,12 @@ func (c *Copier) note(f func(*Status)) {
 // Run copies new shards and checks the copy until ctx ends. On one node of the ring it also removes
 // shards that the ring no longer needs. During a restore it only checks.
 func (c *Copier) Run(ctx context.Context) {
-	if c.policy.To == nil {
+	defer close(c.done)
+	select {
+	case <-c.located:
+	case <-ctx.Done():
 		return
 	}
-	defer close(c.done)
 	ctx = flow.InBackground(ctx)
 	var checking sync.WaitGroup
 	defer checking.Wait()
@@ -243,13 +270,13 @@ func (c *Copier) Run(ctx context.Context) {
 // Wait blocks until Run has returned. It gives up after a few seconds, because a network share can
 // hang in a system call for ever. Call it only after the context of Run has ended.
 func (c *Copier) Wait() {
-	if c.done == nil {
+	if c.to() == nil {
 		return
 	}
 	select {
 	case <-c.done:
 	case <-time.After(copyCloseMax):
-		c.cfg.Log.Error("the off-ring copy does not answer; continuing without it", "to", c.policy.To.String())
+		c.cfg.Log.Error("the off-ring copy does not answer; continuing without it", "to", c.to().String())
 	}
 }
 
@@ -364,7 +391,7 @@ func (c *Copier) seen(p *catalog.Pack, i int) (at time.Time, recorded bool, err 
 	if db == nil {
 		return at, false, nil
 	}
-	if at, err = db.Copied(p.Encode, i, c.id); err != nil || at.IsZero() || c.policy.To.IsDirectory() {
+	if at, err = db.Copied(p.Encode, i, c.id); err != nil || at.IsZero() || c.to().IsDirectory() {
 		return at, true, err
 	}
 	_, recorded, err = db.CopiedVersion(p.Encode, i, c.id)
@@ -392,7 +419,7 @@ func (c *Copier) copyShard(ctx context.Context, p *catalog.Pack, i int) error {
 	if err := c.there(ctx); err != nil {
 		return err
 	}
-	all, err := c.policy.To.Versions(ctx, name)
+	all, err := c.to().Versions(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -410,15 +437,15 @@ func (c *Copier) copyShard(ctx context.Context, p *catalog.Pack, i int) error {
 	}
 	var v bucket.Version
 	err = c.cfg.Store.ShardFile(ref, i, func(r io.Reader, size int64) (err error) {
-		v, err = c.policy.To.PutVersion(ctx, name, size, &pacedReader{r: r, pace: c.overLine(ctx, flow.Out, pace)}, c.lockedUntil(c.cfg.Now()))
+		v, err = c.to().PutVersion(ctx, name, size, &pacedReader{r: r, pace: c.overLine(ctx, flow.Out, pace)}, c.lockedUntil(c.cfg.Now()))
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	// A service compares the upload's checksum itself, and reading from it may cost money.
-	if c.policy.To.IsDirectory() {
-		if good, err := holdsShard(ctx, c.policy.To, v, p, i, pace); !good {
+	if c.to().IsDirectory() {
+		if good, err := holdsShard(ctx, c.to(), v, p, i, pace); !good {
 			return cmp.Or(err, errCopyDiffers)
 		}
 	}
@@ -452,7 +479,7 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 
 // lockedUntil is until when something must not be deleted, zero without locks.
 func (c *Copier) lockedUntil(now time.Time) time.Time {
-	if !c.policy.Lock {
+	if !c.locks() {
 		return time.Time{}
 	}
 	return c.lockFrom(now).Add(c.policy.Keep)
@@ -471,7 +498,7 @@ func (c *Copier) overLine(ctx context.Context, d flow.Direction, pace func(int64
 		if pace != nil {
 			err = pace(n)
 		}
-		if err != nil || c.policy.To.IsDirectory() {
+		if err != nil || c.to().IsDirectory() {
 			return err
 		}
 		return c.cfg.Meter.Scheduler().Spend(ctx, d, int(n), c.cfg.Now)

@@ -44,10 +44,10 @@ func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, er
 	left = slices.DeleteFunc(left, func(l catalog.LeftInCopy) bool { return !slices.Contains(studies, l.Study) })
 	var all []Remains
 	for _, p := range places {
-		own := c.policy.To != nil && c.placeID() == p.ID
+		own := c.to() != nil && c.placeID() == p.ID
 		r := Remains{Place: "a place that copy.to of this node does not name"}
 		if own {
-			r.Place = c.policy.To.String()
+			r.Place = c.to().String()
 		}
 		switch listed, err := setting.CopyListed.Key(p.ID).Get(c.cfg.Catalog); {
 		case err != nil && !status.IsNotFound(err):
@@ -73,7 +73,7 @@ func (c *Copier) remains(ctx context.Context, marker string, left []catalog.Left
 	}
 	for _, l := range left {
 		for i := range l.Shards {
-			until, err := c.policy.To.Locked(ctx, leftName(&l, i))
+			until, err := c.to().Locked(ctx, leftName(&l, i))
 			if errors.Is(err, bucket.ErrNotFound) {
 				continue
 			}
@@ -144,7 +144,7 @@ func (c *Copier) final(ctx context.Context, l *catalog.LeftInCopy) (bool, error)
 // returns when the first of these locks ends.
 func (c *Copier) eraseShards(ctx context.Context, l *catalog.LeftInCopy) (locked time.Time, err error) {
 	for i := range l.Shards {
-		until, err := c.policy.To.RemoveUnlocked(ctx, leftName(l, i), c.cfg.Now())
+		until, err := c.to().RemoveUnlocked(ctx, leftName(l, i), c.cfg.Now())
 		if err == nil && until.IsZero() {
 			c.note(func(s *Status) { s.Removed++ })
 		}

@@ -60,7 +60,7 @@ func (c *Copier) keysPause(changed bool) time.Duration {
 	if changed {
 		pause = min(pause, time.Duration(c.keys.Size>>20)*copyKeysEvery/1024)
 	}
-	if c.policy.Lock {
+	if c.locks() {
 		pause = min(pause, c.policy.Keep/2)
 	}
 	return pause
@@ -71,7 +71,7 @@ func (c *Copier) currentKeys(ctx context.Context) (v bucket.Version, err error) 
 	if c.policy.KeysName == "" {
 		return v, nil
 	}
-	if v, err = c.policy.To.Current(ctx, c.policy.KeysName); errors.Is(err, bucket.ErrNotFound) {
+	if v, err = c.to().Current(ctx, c.policy.KeysName); errors.Is(err, bucket.ErrNotFound) {
 		return bucket.Version{}, nil
 	}
 	return v, err

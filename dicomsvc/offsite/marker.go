@@ -18,14 +18,14 @@ import (
 )
 
 func (c *Copier) placeID() string {
-	sum := sha256.Sum256([]byte(c.policy.To.String()))
+	sum := sha256.Sum256([]byte(c.to().String()))
 	return fmt.Sprintf("%x", sum[:8])
 }
 
 func (c *Copier) marker(ctx context.Context, want string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyMarkerWait)
 	defer cancel()
-	return markerIn(ctx, c.policy.To, want)
+	return markerIn(ctx, c.to(), want)
 }
 
 // markerIn returns the text of the marker, or "" if there is none. A version that begins with want
@@ -47,7 +47,7 @@ func copyID(marker []byte) uint64 {
 // there returns nil while the place is the one that begin has found.
 func (c *Copier) there(ctx context.Context) error {
 	if have, err := c.marker(ctx, c.marked); err != nil || have != c.marked {
-		return errors.Join(fmt.Errorf("the copy is no longer in %s: check that the volume is mounted", c.policy.To), err)
+		return errors.Join(fmt.Errorf("the copy is no longer in %s: check that the volume is mounted", c.to()), err)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ var errNotBegun = errors.New("another node must start the copy: check that all n
 
 // begin finds the place where the ring's copy is, by the marker in it, or takes an empty one. What is away, unmounted or another ring's is left alone.
 func (c *Copier) begin(ctx context.Context) error {
-	to := c.policy.To
+	to := c.to()
 	want, err := setting.CopyPlace.Key(c.placeID()).Get(c.cfg.Catalog)
 	if err != nil && !status.IsNotFound(err) {
 		return err
@@ -139,7 +139,7 @@ func findMarker(ctx context.Context, in *bucket.Bucket, want string) (v bucket.V
 // Tends reports whether this node writes what one node writes for the whole ring, such as the backup.
 // It returns an error if the place does not have the ring's marker.
 func (c *Copier) Tends(ctx context.Context) (bool, error) {
-	if c.policy.To == nil || !c.looksAfter() {
+	if c.to() == nil || !c.looksAfter() {
 		return false, nil
 	}
 	want, err := setting.CopyPlace.Key(c.placeID()).Get(c.cfg.Catalog)
@@ -147,14 +147,14 @@ func (c *Copier) Tends(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	if have, unread := c.marker(ctx, want); err != nil || unread != nil || have != want {
-		return false, errors.Join(fmt.Errorf("this ring's copy is not in %s; see osteon copy", c.policy.To), err, unread)
+		return false, errors.Join(fmt.Errorf("this ring's copy is not in %s; see osteon copy", c.to()), err, unread)
 	}
 	return true, nil
 }
 
 // LockFor returns how long an object in the copy is locked, or zero if it is not.
 func (c *Copier) LockFor() time.Duration {
-	if !c.policy.Lock {
+	if !c.locks() {
 		return 0
 	}
 	return c.policy.Keep

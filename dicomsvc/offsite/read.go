@@ -23,7 +23,7 @@ import (
 
 // Fallback returns the copy's shards, or nil without a copy. Pass it to erasure.Store.SetFallback.
 func (c *Copier) Fallback() erasure.Fallback {
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return nil
 	}
 	return c.recentSource
@@ -38,7 +38,7 @@ type answer struct {
 
 // Answers reports whether this node can read from the copy now. Callers share one request.
 func (c *Copier) Answers(ctx context.Context) bool {
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return false
 	}
 	c.mu.Lock()
@@ -49,7 +49,7 @@ func (c *Copier) Answers(ctx context.Context) bool {
 		c.answer = a
 		go func() { // ends with soon, unless a share hangs; no other one starts until then
 			defer cancel()
-			all, _ := c.policy.To.Versions(soon, copiedMarker) // Run reports a failure
+			all, _ := c.to().Versions(soon, copiedMarker) // Run reports a failure
 			a.ok.Store(len(all) > 0)
 			a.ended.Store(true)
 		}()
@@ -70,7 +70,7 @@ func (c *Copier) recentSource(pack place.PackID, name shard.Name) erasure.ShardS
 		c.recent = map[shard.Name]*copiedShard{}
 	}
 	if known := c.recent[name]; known == nil || known.pack != pack {
-		c.recent[name] = &copiedShard{in: c.policy.To, pack: pack, name: name, listedIn: c}
+		c.recent[name] = &copiedShard{in: c.to(), pack: pack, name: name, listedIn: c}
 	}
 	return c.recent[name]
 }
@@ -78,7 +78,7 @@ func (c *Copier) recentSource(pack place.PackID, name shard.Name) erasure.ShardS
 // OpenPack opens a pack from the copy alone. Reads fail with
 // erasure.ErrUnavailable if the copy lacks a shard or cannot be reached. The caller closes the pack.
 func (c *Copier) OpenPack(ctx context.Context, ref erasure.PackRef) (*erasure.SealedPack, error) {
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return nil, fmt.Errorf("open pack %s: copy.to is not set: %w", ref.Pack, erasure.ErrUnavailable)
 	}
 	return c.cfg.Store.OpenFallback(ctx, ref, c.sources(0))
@@ -87,19 +87,19 @@ func (c *Copier) OpenPack(ctx context.Context, ref erasure.PackRef) (*erasure.Se
 // HasPack reports whether the copy has a version of the right size of each data shard. It fails if
 // the copy cannot be reached or is not mounted, and with bucket.ErrCold if it cannot serve a shard.
 func (c *Copier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return false, nil
 	}
 	for i := range p.Geometry.K {
-		all, err := c.policy.To.Versions(ctx, copiedName(p, i))
+		all, err := c.to().Versions(ctx, copiedName(p, i))
 		if err != nil {
 			return false, err
 		}
 		if !anyFits(all, p) {
 			return false, c.mounted(ctx)
 		}
-		if v := oldestFirst(c.policy.To, all, 0)[0].version; v.Cold != "" { // a restored object keeps its class
-			if err := c.policy.To.ReadVersion(ctx, v, make([]byte, 1), 0); err != nil {
+		if v := oldestFirst(c.to(), all, 0)[0].version; v.Cold != "" { // a restored object keeps its class
+			if err := c.to().ReadVersion(ctx, v, make([]byte, 1), 0); err != nil {
 				return false, err
 			}
 		}
@@ -110,10 +110,10 @@ func (c *Copier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
 // WholePacks lists the copy once, and returns the catalog's packs of which it has every data shard.
 func (c *Copier) WholePacks(ctx context.Context) (map[place.PackID]bool, error) {
 	whole, found := map[place.PackID]bool{}, map[place.PackID]int{}
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return whole, nil
 	}
-	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.to().ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return nil, err
 		}
@@ -135,11 +135,11 @@ func (c *Copier) WholePacks(ctx context.Context) (map[place.PackID]bool, error) 
 // ShardHeader returns the header of an encode's first shard, and false if the copy has none. It fails
 // if the copy cannot be reached or is not mounted.
 func (c *Copier) ShardHeader(ctx context.Context, encode place.EncodeID) (h shard.Header, found bool, err error) {
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return h, false, nil
 	}
 	name := shard.Name{Encode: encode}
-	all, err := c.policy.To.Versions(ctx, objectName(name))
+	all, err := c.to().Versions(ctx, objectName(name))
 	if err != nil {
 		return h, false, err
 	}
@@ -165,7 +165,7 @@ func (c *Copier) mounted(ctx context.Context) error {
 		return nil
 	}
 	if have, unread := c.marker(ctx, want); err != nil || unread != nil || have != want {
-		return errors.Join(fmt.Errorf("this ring's copy is not in %s; see osteon copy", c.policy.To), err, unread)
+		return errors.Join(fmt.Errorf("this ring's copy is not in %s; see osteon copy", c.to()), err, unread)
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (c *Copier) mounted(ctx context.Context) error {
 // error ends the sequence.
 func (c *Copier) Unrecorded(ctx context.Context) iter.Seq2[shard.Header, error] {
 	return func(yield func(shard.Header, error) bool) {
-		if c.policy.To == nil {
+		if c.to() == nil {
 			return
 		}
 		if err := c.unrecorded(ctx, yield); err != nil {
@@ -191,7 +191,7 @@ func (c *Copier) unrecorded(ctx context.Context, yield func(shard.Header, error)
 		return err
 	}
 	empty := true
-	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.to().ListVersions(ctx, copiedShards+"/") {
 		if empty = false; err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func (c *Copier) unrecorded(ctx context.Context, yield func(shard.Header, error)
 func (c *Copier) identify(ctx context.Context, name shard.Name, all []bucket.Version) (h shard.Header, own bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, copyReadWait)
 	defer cancel()
-	for _, f := range oldestFirst(c.policy.To, all, 0) {
+	for _, f := range oldestFirst(c.to(), all, 0) {
 		h, err = shard.Identify(f.with(ctx), f.version.Size, name)
 		if own = err == nil && h.Ring == c.cfg.RingID; own || err != nil && !isJunk(err) {
 			return h, own, err

@@ -15,7 +15,7 @@ func (c *Copier) recognize(ctx context.Context) error {
 	if lacks, err := c.lacksRecords(ctx); !lacks || err != nil {
 		return err
 	}
-	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.to().ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return err
 		}

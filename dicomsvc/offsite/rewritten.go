@@ -30,14 +30,14 @@ type rewrittenStudy struct {
 // one that the ring has now. A restore from the copy needs the keys of those earlier packs. It lists
 // the whole copy if any study has had other packs.
 func (c *Copier) EarlierOnly(ctx context.Context) (uids []string, _ error) {
-	if c.policy.To == nil {
+	if c.to() == nil {
 		return nil, nil
 	}
 	studies, encodes, err := c.rewrittenStudies(ctx)
 	if len(studies) == 0 || err != nil {
 		return nil, err
 	}
-	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.to().ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return nil, err
 		}

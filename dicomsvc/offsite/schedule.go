@@ -15,7 +15,7 @@ const (
 )
 
 func (c *Copier) duePrefix(marker string) string {
-	return fmt.Sprintf("1 %s %s %t ", marker, c.policy.Keep, c.policy.Lock)
+	return fmt.Sprintf("1 %s %s %t ", marker, c.policy.Keep, c.locks())
 }
 
 // saveDue records the time of the next listing, if the last one had many objects.

@@ -37,7 +37,7 @@ func objectName(name shard.Name) string {
 // sources returns the copy's shards, for requests of at least ahead bytes.
 func (c *Copier) sources(ahead int64) erasure.Fallback {
 	return func(pack place.PackID, name shard.Name) erasure.ShardSource {
-		return &copiedShard{in: c.policy.To, pack: pack, name: name, ahead: ahead}
+		return &copiedShard{in: c.to(), pack: pack, name: name, ahead: ahead}
 	}
 }
 

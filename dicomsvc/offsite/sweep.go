@@ -63,7 +63,7 @@ func (c *Copier) sweep(ctx context.Context) error {
 	}
 	var failed error // the last: one refusal must not hold up the others
 	givenUp, objects := map[string]bool{}, 0
-	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.to().ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (c *Copier) sweep(ctx context.Context) error {
 		if prefix == "" {
 			continue
 		}
-		c.cfg.Ring.Jobs().Report(ctx, "remove unfinished uploads of the off-ring copy", c.policy.To.RemoveUnfinished(ctx, prefix, now))
+		c.cfg.Ring.Jobs().Report(ctx, "remove unfinished uploads of the off-ring copy", c.to().RemoveUnfinished(ctx, prefix, now))
 	}
 	for name := range givenUp {
 		file := path.Base(name)
@@ -99,7 +99,7 @@ func (c *Copier) sweep(ctx context.Context) error {
 		delete(gone, file)
 	}
 	for _, note := range gone { // their shards are removed, or wanted again
-		if err := c.policy.To.Remove(ctx, note.name); err != nil {
+		if err := c.to().Remove(ctx, note.name); err != nil {
 			failed = err
 		}
 	}
@@ -134,7 +134,7 @@ type goneNote struct {
 
 func (c *Copier) gone(ctx context.Context) (map[string]goneNote, error) {
 	gone := map[string]goneNote{}
-	for o, err := range c.policy.To.List(ctx, copiedGone+"/") {
+	for o, err := range c.to().List(ctx, copiedGone+"/") {
 		if err != nil {
 			return nil, err
 		}
@@ -148,7 +148,7 @@ func (c *Copier) gone(ctx context.Context) (map[string]goneNote, error) {
 
 // giveUp removes a shard that the ring gave up Keep ago, once the copy is whole: until then it keeps what other packs took the place of.
 func (c *Copier) giveUp(ctx context.Context, name string, gone goneNote, now time.Time, whole bool) error {
-	to := c.policy.To
+	to := c.to()
 	switch {
 	case gone.name == "":
 		note := fmt.Sprintf("%s/%d-%s", copiedGone, now.Unix(), path.Base(name))

@@ -58,7 +58,7 @@ func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
 // findShard returns the index of the version that holds shard i of p, or -1. It downloads a version
 // only if neither this node's record nor the checksum of its own shard file identifies one.
 func (c *Copier) findShard(ctx context.Context, all []bucket.Version, p *catalog.Pack, i int, pace func(int64) error) (int, error) {
-	to := c.policy.To
+	to := c.to()
 	if len(all) > 0 && !to.IsDirectory() {
 		known, ok, err := recordedVersion(c.cfg.Local, c.id, p, i)
 		if at := slices.IndexFunc(all, func(v bucket.Version) bool { return ok && v.Is(known.ID, known.ETag) }); at >= 0 || err != nil {

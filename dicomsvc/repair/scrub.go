@@ -68,8 +68,8 @@ type ScrubberConfig struct {
 	Meter   *load.Meter
 	// Local records the progress of the round. Without it, every start begins a new round.
 	Local *local.DB
-	// HasCopy is set if the store falls back on an off-ring copy.
-	HasCopy bool
+	// HasCopy reports whether the store falls back on an off-ring copy.
+	HasCopy func() bool
 
 	Now func() time.Time
 	Log *slog.Logger
@@ -171,7 +171,7 @@ func (p *Scrubber) Run(ctx context.Context) {
 			if !restored {
 				restored, p.compareAt = true, time.Time{}
 			}
-			if p.cfg.HasCopy && p.cfg.Ring.Settled() {
+			if p.cfg.HasCopy() && p.cfg.Ring.Settled() {
 				p.cfg.Ring.Jobs().Report(ctx, scrubbing, p.workInRestore(ctx))
 			}
 		} else if p.cfg.Ring.Settled() {
@@ -386,7 +386,7 @@ func (p *Scrubber) Verify(ctx context.Context, pack *catalog.Pack, i int, pace f
 // rebuild writes a shard in its place, from the ring or else from the off-ring copy.
 func (p *Scrubber) rebuild(ctx context.Context, ref erasure.PackRef, i int, root [32]byte, pace func(n int64) error) error {
 	err := p.store.Mend(ctx, ref, i, root, pace)
-	if !p.cfg.HasCopy || !needsCopy(err) {
+	if !p.cfg.HasCopy() || !needsCopy(err) {
 		return err
 	}
 	spec := erasure.RebuildSpec{Pack: ref, Index: i, Disk: ref.Placement[i].Disk, Root: root, Generation: ref.Generation}

@@ -70,7 +70,7 @@ func (p *Scrubber) findMissing(ctx context.Context, part int) (packs int, err er
 		p.queued.Store(0)
 	}
 	var restored *ringView
-	if p.cfg.HasCopy && p.cfg.Ring.Restoring() {
+	if p.cfg.HasCopy() && p.cfg.Ring.Restoring() {
 		restored = new(p.repairer.view())
 	}
 	err = p.eachBatch(ctx, part, lastBefore(part), func(batch []*catalog.Pack) error {
@@ -167,7 +167,7 @@ func (p *Scrubber) awaitsTurn(ctx context.Context, pack *catalog.Pack, i int) bo
 	d := p.damaged[shardOf{pack.ID, i}]
 	untried := d != nil && d.tries == 0
 	p.mu.Unlock()
-	if !p.cfg.HasCopy || !untried || i < pack.Geometry.K || p.queued.Load() == 0 {
+	if !p.cfg.HasCopy() || !untried || i < pack.Geometry.K || p.queued.Load() == 0 {
 		return false
 	}
 	return !p.store.Reaches(ctx, retrieve.ShardsOf(pack), i)

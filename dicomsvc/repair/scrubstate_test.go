@@ -17,7 +17,8 @@ import (
 // patrolAt returns a Scrubber over nothing whose clock stands at now.
 func patrolAt(now *time.Time, db *local.DB) *Scrubber {
 	return NewScrubber(ScrubberConfig{
-		Ring: cluster.New(cluster.Config{}), Meter: new(load.Meter), Local: db, Now: func() time.Time { return *now },
+		HasCopy: func() bool { return false },
+		Ring:    cluster.New(cluster.Config{}), Meter: new(load.Meter), Local: db, Now: func() time.Time { return *now },
 	})
 }
 

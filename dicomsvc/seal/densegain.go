@@ -36,10 +36,10 @@ func gainOf(saving, pack int64) int {
 
 // gainMin returns how many percent a dense pack must save.
 func (s *Sealer) gainMin() int {
-	if s.cfg.CopyKeep == 0 {
+	if s.cfg.CopyKeep() == 0 {
 		return denseGainMin
 	}
-	return denseGainMin + uploadCost + int(s.cfg.CopyKeep/(payback/100))
+	return denseGainMin + uploadCost + int(s.cfg.CopyKeep()/(payback/100))
 }
 
 // mayGain reports whether a pack's row leaves it open that a dense form pays.

@@ -72,8 +72,8 @@ type Config struct {
 	Directory access.Directory
 	// Compressor says whether plain copies are compressed on their way into a pack.
 	Compressor *compressor.Compressor
-	// CopyKeep is how long the off-ring copy keeps a replaced pack. It is 0 if there is no copy.
-	CopyKeep time.Duration
+	// CopyKeep returns how long the off-ring copy keeps a replaced pack. It is 0 if there is no copy.
+	CopyKeep func() time.Duration
 	// CopyWaits returns since when a shard of this node waits for that copy, or the zero time. It may be nil.
 	CopyWaits func() time.Time
 	// Endangered reports whether a study has an unsealed version whose second copy is lost.

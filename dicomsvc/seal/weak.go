@@ -151,7 +151,7 @@ func (s *Sealer) replaces(ctx context.Context, id place.PackID) (bool, error) {
 	if restore, err := setting.Restoring.Get(s.cfg.Catalog); err == nil && p.SealedAt.Before(restore.Began) {
 		return false, nil // its shards may be gone
 	}
-	if last, err := setting.LastRestore.Get(s.cfg.Catalog); err == nil && s.cfg.CopyKeep > 0 &&
+	if last, err := setting.LastRestore.Get(s.cfg.Catalog); err == nil && s.cfg.CopyKeep() > 0 &&
 		p.SealedAt.Before(last.Began) && !s.cfg.Store.ReachesEnough(ctx, retrieve.ShardsOf(p)) {
 		return false, nil // its shards have yet to come back from the off-ring copy
 	}

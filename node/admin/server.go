@@ -27,7 +27,6 @@ import (
 	"osteon/dicomsvc/share"
 	"osteon/dicomsvc/verdict"
 	"osteon/dicomsvc/workflow"
-	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/disks"
@@ -56,7 +55,7 @@ type Server struct {
 	demo     bool
 }
 
-// Config names the services that the routes call. Every field but CopyTo is required.
+// Config names the services that the routes call. Every field is required.
 type Config struct {
 	// Guard authorizes each request.
 	Guard *access.Guard
@@ -113,8 +112,6 @@ type Config struct {
 	Replicas   *replica.Keeper
 	Recorder   *recorder.Recorder
 
-	// CopyTo is the place of the off-ring copy, or nil if there is none.
-	CopyTo *bucket.Bucket
 	// CopyChoice changes the location of the copy.
 	CopyChoice *copysetting.Choice
 	// AETitle is the title under which this node calls an AE.
@@ -139,7 +136,7 @@ func New(cfg Config) *Server {
 		compression: &compressionAPI{member: m, health: cfg.Health, sealer: cfg.Sealer},
 		storage: &storageAPI{
 			member: m, disks: cfg.Disks, repairer: cfg.Repairer, scrubber: cfg.Scrubber,
-			copier: cfg.Copier, copyTo: cfg.CopyTo, copyChoice: cfg.CopyChoice, duties: cfg.Duties,
+			copier: cfg.Copier, copyChoice: cfg.CopyChoice, duties: cfg.Duties,
 		},
 		copies: &replicaAPI{replicas: cfg.Replicas, recorder: cfg.Recorder},
 		trail:  &trailAPI{member: m, store: cfg.AuditStore, recorder: cfg.Recorder, now: env.Now},

@@ -29,7 +29,6 @@ type storageAPI struct {
 	repairer *repair.Repairer
 	scrubber *repair.Scrubber
 	copier   *offsite.Copier
-	copyTo   *bucket.Bucket
 
 	copyChoice *copysetting.Choice
 	duties     *safety.Duties
@@ -81,11 +80,11 @@ func (h *storageAPI) changeRepair(c call, change catalog.Command) (repair.Status
 	return h.repairer.Status(), err
 }
 
-var errNoCopy = fmt.Errorf("%w: this node has no off-ring copy: choose a location in the console's checklist "+
-	"and restart the node, or set copy.to to the same value in the configuration of every node", config.ErrNotFound)
+var errNoCopy = fmt.Errorf("%w: this node has no off-ring copy: choose a location in the console's checklist, "+
+	"or set copy.to to the same value in the configuration of every node", config.ErrNotFound)
 
 func (h *storageAPI) restartCopy(c call) (none, error) {
-	if h.copyTo == nil {
+	if _, there := h.copier.Status(); !there {
 		return none{}, errNoCopy
 	}
 	return none{}, h.copier.Reset(c.ctx, c.by)
@@ -111,10 +110,10 @@ func (h *storageAPI) copyStatus(c call) (r health.CopyReport, err error) {
 	r.CopyStatus = status
 	ctx, cancel := context.WithTimeout(c.ctx, copyAnswerWait)
 	defer cancel()
-	_, err = h.copyTo.Size(ctx, keys.EscrowFile)
+	_, err = h.copyChoice.Bucket().Size(ctx, keys.EscrowFile)
 	if r.Keys = err == nil; errors.Is(err, bucket.ErrNotFound) {
 		var hidden []bucket.Version
-		hidden, err = h.copyTo.Versions(ctx, keys.EscrowFile)
+		hidden, err = h.copyChoice.Bucket().Versions(ctx, keys.EscrowFile)
 		r.Keys = len(bucket.WithContent(hidden)) > 0
 	}
 	if err != nil {

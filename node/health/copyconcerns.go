@@ -23,14 +23,14 @@ func (rep *Reporter) copyConcerns(_ context.Context) (list []Finding) {
 	if c := rep.cfg.CopyChoice; c != nil && c.IsPending() {
 		list = append(list, Finding{
 			Check: "copy", Key: "copy/pending", Health: HealthWarn,
-			Found:  "the location of the off-ring copy was set after this node started, so the node does not use it yet",
+			Found:  "the location of the off-ring copy has changed, and this node still uses the earlier one",
 			Remedy: "Restart the node. The console's Backups page can do that.",
 		})
 	}
 	if c := rep.cfg.CopyChoice; c != nil && c.IsConfigured() && c.Watch.IsOnOwnDisk() {
 		list = append(list, Finding{
 			Check: "copy", Key: "copy/own-disk", Health: HealthWarn,
-			Found:  fmt.Sprintf("the directory of the off-ring copy, %s, is on one of this node's own disks, and would be lost with it", c.Bucket),
+			Found:  fmt.Sprintf("the directory of the off-ring copy, %s, is on one of this node's own disks, and would be lost with it", c.Bucket()),
 			Remedy: "Mount the share there, or change copy.to. If the directory has files, first stop the node and move them to the share.",
 		})
 	}

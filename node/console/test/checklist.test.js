@@ -237,14 +237,14 @@ test("a newcomer sets a ring up in the browser", async (t) => {
     await stepShows("Set the public address for links", "Done");
   });
 
-  await t.test("the off-ring copy is tested, and every node restarts to use it", async () => {
+  await t.test("the off-ring copy is tested, and every node restarts only for a change of it", async () => {
     await visit(page, "/overview");
     await page.getByRole("heading", { name: "but has no off-ring copy" }).waitFor();
     await shot(page, "overview-no-copy");
     await visit(page, "/checklist");
     const volume = await mkdtemp("/dev/shm/osteon-"); // another file system than that of the nodes
     t.after(() => rm(volume, { recursive: true }));
-    const share = join(volume, "share");
+    const [first, share] = [join(volume, "first"), join(volume, "share")];
     await press("Choose a location…");
     await type("Location", "s3://copy");
     await shot(page, "checklist-copy");
@@ -253,7 +253,13 @@ test("a newcomer sets a ring up in the browser", async (t) => {
       await press("Test and save");
       await page.getByRole("alert").getByText(fault).waitFor();
     }
-    await mkdir(share);
+    await Promise.all([mkdir(first), mkdir(share)]);
+    await type("Location", first);
+    await press("Test and save");
+    await stepShows("Keep an off-ring copy", `The copy goes to ${first}.`);
+    await rm(first, { recursive: true }).then(() => mkdir(first)); // the ring may leave an empty location
+    await press("Change the location…");
+    await type("Location", share);
     await press("Test and save");
     await page.getByRole("dialog", { name: "Restart the nodes" }).getByRole("button", { name: "Cancel" }).click();
     await page.getByText("must restart to use the location").waitFor();

@@ -58,7 +58,9 @@ type Config struct {
 // A Keeper writes the backups of one node. It is safe for concurrent use.
 type Keeper struct {
 	cfg         Config
-	local, copy *chain // copy may be nil
+	local, copy *chain
+	// hasCopy is set once copy has its bucket.
+	hasCopy atomic.Bool
 	// leaving is the key epoch before which the node is about to destroy its keys.
 	leaving atomic.Uint32
 	// beginning counts the generations that are being begun. They need the trail.
@@ -77,19 +79,32 @@ func Folder(fs vfs.FS, dir string) *bucket.Bucket { return bucket.InDirectory(fs
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
 	k.local = &chain{Keeper: k, in: Folder(cfg.FS, cfg.Dir), turn: make(chan struct{}, 1)}
+	k.copy = &chain{Keeper: k, turn: make(chan struct{}, 1)}
 	if cfg.Copy != nil {
-		k.copy = &chain{Keeper: k, in: cfg.Copy, lockFor: cfg.LockFor, turn: make(chan struct{}, 1)}
+		k.UseCopy(cfg.Copy, cfg.LockFor)
 	}
 	return k
+}
+
+// UseCopy gives a Keeper without Config.Copy its off-ring copy. Call it at most once, and run
+// CopyJob from then on.
+func (k *Keeper) UseCopy(in *bucket.Bucket, lockFor time.Duration) {
+	k.copy.in, k.copy.lockFor = in, lockFor
+	k.hasCopy.Store(true)
+}
+
+// CopyJob returns the job that writes the backup in the off-ring copy.
+func (k *Keeper) CopyJob() cluster.Job {
+	return cluster.Job{Name: "back up the catalog off the ring", Every: every, Step: func(ctx context.Context) error {
+		return k.tend(ctx, func() error { return errors.Join(k.copy.advance(ctx), k.copy.auditFault) })
+	}}
 }
 
 // Jobs returns the Keeper's background work.
 func (k *Keeper) Jobs() []cluster.Job {
 	jobs := []cluster.Job{{Name: "back up the catalog", Every: every, First: every / 4, Step: k.Flush}}
-	if k.copy != nil {
-		jobs = append(jobs, cluster.Job{Name: "back up the catalog off the ring", Every: every, Step: func(ctx context.Context) error {
-			return k.tend(ctx, func() error { return errors.Join(k.copy.advance(ctx), k.copy.auditFault) })
-		}})
+	if k.cfg.Copy != nil {
+		jobs = append(jobs, k.CopyJob())
 	}
 	return jobs
 }
@@ -127,7 +142,7 @@ func (k *Keeper) Flush(ctx context.Context) error {
 		}
 		old := k.cfg.Now().Add(-trailKept)
 		return errors.Join(err, k.local.auditFault, k.cfg.Catalog.TrimTrail(func(index uint64, at time.Time) bool {
-			return at.Before(old) && (err != nil || index <= k.local.needs.Load()) || k.copy == nil && index <= k.local.needs.Load()
+			return at.Before(old) && (err != nil || index <= k.local.needs.Load()) || !k.hasCopy.Load() && index <= k.local.needs.Load()
 		}))
 	})
 }
@@ -139,7 +154,7 @@ func (k *Keeper) Extend(ctx context.Context) error {
 
 // tend runs f if this node writes the backup in the off-ring copy.
 func (k *Keeper) tend(ctx context.Context, f func() error) error {
-	if k.copy == nil || k.cfg.Witness || !k.cfg.CaughtUp() {
+	if !k.hasCopy.Load() || k.cfg.Witness || !k.cfg.CaughtUp() {
 		return nil
 	}
 	return k.copy.with(ctx, func() error {
@@ -169,16 +184,16 @@ func (k *Keeper) Purge(ctx context.Context, until time.Time) error {
 
 // CopyWritten returns when a ring of an earlier epoch last wrote to the off-ring copy.
 func (k *Keeper) CopyWritten(ctx context.Context) (time.Time, error) {
-	if k.cfg.Copy == nil {
+	if !k.hasCopy.Load() {
 		return time.Time{}, nil
 	}
-	p, err := NewestBefore(ctx, k.cfg.Copy, k.cfg.Vault, k.cfg.RingEpoch)
+	p, err := NewestBefore(ctx, k.copy.in, k.cfg.Vault, k.cfg.RingEpoch)
 	return p.At, err
 }
 
 // CopyRows is Backup.Rows for the off-ring copy.
 func (k *Keeper) CopyRows(ctx context.Context, since time.Time, take catalog.RowFunc) error {
-	return rowsIn(ctx, k.cfg.Copy, k.cfg.Vault, since, take)
+	return rowsIn(ctx, k.copy.in, k.cfg.Vault, since, take)
 }
 
 // Written returns when the node's own backup was last current, or the zero time.

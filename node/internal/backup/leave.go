@@ -44,7 +44,7 @@ type Rewritten interface {
 // the copy writes that generation, and the others wait for it. An error says why the old keys must
 // stay. During a long wait, report gets such errors too.
 func (k *Keeper) LeaveCopy(ctx context.Context, before uint32, report func(error)) error {
-	if k.copy == nil {
+	if !k.hasCopy.Load() {
 		return nil
 	}
 	recipients, err1 := k.Recipients()
@@ -198,7 +198,7 @@ func (c *chain) opensBefore(ctx context.Context, epoch uint32) (bool, error) {
 
 // CopyOpensBefore reports whether the off-ring copy may still have keys from before an epoch.
 func (k *Keeper) CopyOpensBefore(ctx context.Context, epoch uint32) (bool, error) {
-	if k.copy == nil { // other nodes may keep one
+	if !k.hasCopy.Load() { // other nodes may keep one
 		places, err := setting.CopyPlace.All(ctx, k.cfg.Catalog)
 		recipients, _ := setting.Escrow.Get(k.cfg.Catalog)
 		return len(places) > 0 && len(recipients) > 0 && k.cfg.Catalog.Reached(catalog.EditionBackup), err

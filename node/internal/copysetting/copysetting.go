@@ -1,8 +1,9 @@
 // Package copysetting decides where a node's off-ring copy goes: to the location in the node's
 // configuration, or else to the one that an admin has stored in the ring.
 //
-// A node reads the stored location once, when it opens. Its services hold on to that bucket, so the
-// node must open again to follow a change. Only an admin's call of [Choice.Apply] causes that.
+// A node without a location begins to use the stored one while it runs; see [Choice.Await]. Its
+// services then hold on to that bucket, so the node must open again to follow a change. Only an
+// admin's call of [Choice.Apply] causes that.
 package copysetting
 
 import (
@@ -11,8 +12,10 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
@@ -26,47 +29,90 @@ import (
 // probeTimeout bounds the test of a location. The test object is locked for as long.
 const probeTimeout = 30 * time.Second
 
+// awaitEvery is how often a node without a location looks for one in its catalog.
+const awaitEvery = time.Second
+
 // consentFile, in a node's data directory, lets an admin end the copy once.
 const consentFile = "end-copy"
 
 // A Choice is the location of the off-ring copy that a node has opened.
 type Choice struct {
-	// Bucket is nil if the node has no copy. Lock says whether objects are locked there.
-	Bucket *bucket.Bucket
-	Lock   bool
 	// Watch is the file system of a configured bucket. It may be nil.
 	Watch *Watch
 
 	member  *member.Member
 	follows bool // the node uses the stored location
-	opened  setting.Location
+	opened  *atomic.Pointer[opened]
 	reopen  func()
+}
+
+// opened is the location in use. Its bucket is nil if the node has no copy.
+type opened struct {
+	at     setting.Location
+	bucket *bucket.Bucket
 }
 
 // Open chooses the location. configured is the bucket of the node's configuration, or nil.
 // reopen must make the node stop in order and open again; it must not block.
 func Open(m *member.Member, configured *bucket.Bucket, lock bool, reopen func()) (*Choice, error) {
-	c := &Choice{Bucket: configured, Lock: lock, member: m, reopen: reopen}
+	c := &Choice{member: m, opened: new(atomic.Pointer[opened]), reopen: reopen}
+	c.opened.Store(&opened{setting.Location{Lock: lock}, configured})
 	if c.follows = configured == nil && !m.Self().Witness; !c.follows {
 		return c, nil
 	}
+	return c, c.openStored()
+}
+
+// Bucket returns the location in use, or nil if the node has no copy.
+func (c *Choice) Bucket() *bucket.Bucket { return c.opened.Load().bucket }
+
+// Locks reports whether objects are locked in the location.
+func (c *Choice) Locks() bool { return c.opened.Load().at.Lock }
+
+// openStored opens the stored location, if the ring has one.
+func (c *Choice) openStored() error {
 	at, err := c.stored()
 	if err != nil || at.To == "" {
-		return c, err
+		return err
 	}
-	c.opened, c.Lock = at, at.Lock
-	c.Bucket, err = c.open(at)
-	return c, err
+	b, err := c.open(at)
+	if err == nil {
+		c.opened.Store(&opened{at, b})
+	}
+	return err
+}
+
+// Await blocks until a node without a location has opened the stored one, and then returns true.
+// It returns false when ctx ends, and at once if the node has a location or needs none.
+func (c *Choice) Await(ctx context.Context) bool {
+	const name = "open the off-ring copy"
+	if !c.follows || c.Bucket() != nil {
+		return false
+	}
+	for load.Pause(ctx, awaitEvery) == nil {
+		if !c.member.CaughtUp() { // a node that joins sees the ring's earlier locations first
+			continue
+		}
+		if err := c.openStored(); err != nil {
+			c.member.Jobs().Report(ctx, name, err)
+			continue
+		}
+		if c.member.Jobs().Forget(name); c.Bucket() != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // IsPending reports whether the node must open again to use the stored location.
 func (c *Choice) IsPending() bool {
 	at, err := c.stored()
-	return c.follows && err == nil && at != c.opened
+	now := c.opened.Load()
+	return c.follows && err == nil && now.bucket != nil && at != now.at
 }
 
 // IsConfigured reports whether the node's configuration names the location.
-func (c *Choice) IsConfigured() bool { return !c.follows && c.Bucket != nil }
+func (c *Choice) IsConfigured() bool { return !c.follows && c.Bucket() != nil }
 
 // Set tests a location from this node, and stores it in the ring. An empty To removes the stored
 // location. Errors: config.ErrUsage, and status.ErrConflict before edition 7.

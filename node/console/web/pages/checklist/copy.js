@@ -1,4 +1,4 @@
-// Sets the location of the off-ring copy, and restarts the nodes so that they use it.
+// Sets the location of the off-ring copy, and restarts the nodes if they must leave an earlier one.
 
 import { get, post, put, RequestError } from "../../lib/api.js";
 import { formDialog } from "../../lib/dialog.js";
@@ -57,8 +57,10 @@ export function copyControls(answers, reload, more) {
   const pending = answers.filter(({ value }) => isPending(value)).map(({ node }) => node.name);
   const isSet = pending.length > 0 || answers.some(({ value }) => value?.copy);
   const choose = async () => {
-    const following = answers.filter(({ value }) => value && !value.copy_in_file).map(({ node }) => node.name);
-    if (await chooseLocation(isSet)) await restart(following).finally(reload);
+    const following = answers.filter(({ value }) => value?.copy && !value.copy_in_file).map(({ node }) => node.name);
+    if (!(await chooseLocation(isSet))) return;
+    if (following.length > 0) await restart(following).finally(reload);
+    else await pause().then(pause).then(reload); // a node begins its first copy by itself, within a second
   };
   return [
     pending.length > 0 && banner("warn", `${list(pending)} must restart to use the location`),
