@@ -186,10 +186,13 @@ func (s *Service) isVersionComing(ctx context.Context, study string) (bool, erro
 		return false, nil
 	}
 	with, err := r.Study(ctx, study)
-	if with.Versions == with.Instances || err != nil {
+	if err != nil || with.Versions == with.Instances {
 		return false, unlessGone(err)
 	}
 	applied, err := s.cfg.Catalog.Study(ctx, study)
+	if err != nil { // the catalog may not have applied any of the study yet
+		applied = new(catalog.Study)
+	}
 	if err = unlessGone(err); with.Versions-with.Instances <= applied.Versions-applied.Instances || err != nil {
 		return false, err
 	}
