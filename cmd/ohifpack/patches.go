@@ -87,6 +87,8 @@ var reportPatches = []patch{
 
 // failurePatches replace a black pane or page with a message.
 var failurePatches = []patch{
+	// The archive answers 206 for an incomplete study, and dicomweb-client would show none of it.
+	{scripts, `if (request.status === 200) {`, `if (request.status === 200 || request.status === 206) {`, 1},
 	{app, `(0,jsx_runtime.jsx)(ViewportComponent, {`,
 		`(0,jsx_runtime.jsx)(window.config.guardedPane(react), { content: ViewportComponent, wanted: displaySetInstanceUIDsToUse,`, 1},
 	{app, `throw new Error('Unsupported displaySet');`, `return defaultReturn;`, 1},

@@ -468,6 +468,14 @@ func TestDCMTKSendsFewerImagesThanWereAnnounced(t *testing.T) {
 		t.Fatal("half an image was stored")
 	}
 	s.awaitText("study show "+in.study, "5 of 6 announced", true)
+
+	s.says("qc incomplete list", in.study)
+	s.says("qc incomplete accept --all --reason lost", "Studies accepted: 1.")
+	s.awaitText("study show "+in.study, "incomplete", false)
+	s.perform(3, 4)
+	s.awaitText("study show "+s.send(3, 1, annRoe), "1 of 4 announced", true)
+	s.says("qc incomplete excuse TEST", "Images no longer expected: 3.")
+	s.says("qc incomplete list", "No study lacks", "Excused devices: TEST")
 }
 
 func TestDCMTKLeavesItsHistory(t *testing.T) {

@@ -41,6 +41,17 @@ type Found struct {
 	Missing int `json:"missing"`
 	// Doubted counts the studies that a link to a patient leaves out, because they may be another person's.
 	Doubted int `json:"doubted,omitempty"`
+	// Stale is set if the node may have missed the ring's latest studies and corrections.
+	Stale bool `json:"stale,omitempty"`
+}
+
+// Verdict says what the answer leaves out, and what its studies are known to lack.
+func (f Found) Verdict() verdict.Verdict {
+	v := verdict.Verdict{LeftOut: f.Doubted}
+	for _, s := range f.Studies {
+		v.Missing, v.Resent = v.Missing+s.Missing, v.Resent || s.Resent
+	}
+	return v
 }
 
 // Find returns the studies of a link that lie within the limits of p. Errors: status.ErrMalformed,
@@ -167,6 +178,8 @@ func (f *Finder) ofPerson(ctx context.Context, p catalog.Principal, patient cata
 	return studies, nil
 }
 
+// search sets the verdict aside. For a list of studies it says only that the node is stale, which
+// the admin API knows.
 func (f *Finder) search(ctx context.Context, p catalog.Principal, keys ...catalog.Key) (matches []*catalog.Match, err error) {
 	for m, err := range verdict.Aside(f.Query.Search(ctx, p, &catalog.Query{Level: catalog.LevelStudy, Keys: keys, Limit: studiesMax + 1})) {
 		if err != nil {

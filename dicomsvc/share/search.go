@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -57,7 +58,7 @@ func (d *deidentified) Search(ctx context.Context, p catalog.Principal, q *catal
 		call, err := d.links.guard.Begin(p, access.Query)
 		defer func() { call.End(ctx, err) }()
 		if err == nil {
-			err = d.search(ctx, &call, q, func(m *catalog.Match) bool { return yield(m, nil) })
+			err = d.search(ctx, &call, q, yield)
 		}
 		if err != nil {
 			yield(nil, err)
@@ -65,7 +66,7 @@ func (d *deidentified) Search(ctx context.Context, p catalog.Principal, q *catal
 	}
 }
 
-func (d *deidentified) search(ctx context.Context, call *access.Call, q *catalog.Query, visit func(*catalog.Match) bool) error {
+func (d *deidentified) search(ctx context.Context, call *access.Call, q *catalog.Query, yield func(*catalog.Match, error) bool) error {
 	keys := slices.DeleteFunc(slices.Clone(q.Keys), func(k catalog.Key) bool { return !slices.Contains(instanceTags, k.Tag) })
 	filter, err := catalog.NewExtendedFilter(keys, q.Extended)
 	if err != nil {
@@ -80,9 +81,16 @@ func (d *deidentified) search(ctx context.Context, call *access.Call, q *catalog
 		if !ofStudy.MatchText(dicom.StudyInstanceUID, d.studies[i]) {
 			continue
 		}
-		matches, err := d.matches(ctx, call.Who, study, q.Level, filter)
+		var v verdict.Verdict
+		matches, err := d.matches(ctx, call.Who, study, q.Level, filter, &v)
 		if err != nil {
 			return err
+		}
+		if q.Level <= catalog.LevelStudy { // a list of studies is whole, whatever they lack
+			v = verdict.Verdict{Behind: v.Behind}
+		}
+		if !verdict.Hand(v, yield) {
+			return nil
 		}
 		skipped := min(skip, len(matches))
 		if skip, matches = skip-skipped, matches[skipped:]; len(matches) == 0 {
@@ -94,7 +102,7 @@ func (d *deidentified) search(ctx context.Context, call *access.Call, q *catalog
 		}
 		call.Show(ctx, study, catalog.PatientKey{Issuer: patient.Issuer, ID: patient.ID})
 		for _, m := range matches {
-			if call.Instances++; !visit(m) || call.Instances == q.Limit {
+			if call.Instances++; !yield(m, nil) || call.Instances == q.Limit {
 				return nil
 			}
 		}
@@ -102,12 +110,13 @@ func (d *deidentified) search(ctx context.Context, call *access.Call, q *catalog
 	return nil
 }
 
-// matches returns the study, its series or its instances, as far as an instance in them matches.
-func (d *deidentified) matches(ctx context.Context, p catalog.Principal, study string, level catalog.Level, filter *catalog.Filter) (list []*catalog.Match, err error) {
+// matches returns the study, its series or its instances, as far as an instance in them matches. It
+// adds the verdict on the study to v.
+func (d *deidentified) matches(ctx context.Context, p catalog.Principal, study string, level catalog.Level, filter *catalog.Filter, v *verdict.Verdict) (list []*catalog.Match, err error) {
 	var sets []*dicom.Dataset
 	var modalities []string
 	inSeries := map[string]int{}
-	for e, err := range d.entries(access.Undisclosed(ctx), p, query.Selection{StudyInstanceUIDs: []string{study}}) {
+	for e, err := range verdict.Into(v, d.entries(access.Undisclosed(ctx), p, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		if err != nil {
 			return nil, err
 		}

@@ -29,5 +29,8 @@ func (h *outgoingAPI) retry(c call, q HL7Retry) (HL7Retried, error) {
 }
 
 func (h *outgoingAPI) find(c call, link display.Link) (display.Found, error) {
-	return h.display.Find(c.ctx, c.by, link)
+	found, err := h.display.Find(c.ctx, c.by, link)
+	found.Stale = c.verdict.Behind > 0
+	c.verdict.Add(found.Verdict())
+	return found, err
 }

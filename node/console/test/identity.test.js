@@ -79,7 +79,9 @@ test("a doubted study is marked, and does not pass as its patient's", async (t) 
   assert.match(await page.locator(".timeline li", { hasText: "Patient in question" }).textContent(), /Roe, Richard/);
   await checkAccessible(page);
   await shot(page, "doubted-timeline");
+  const found = page.waitForResponse(/search\/display$/);
   await page.goto(`${http}/IHEInvokeImageDisplay?requestType=PATIENT&patientID=4711^^^NORTH&mostRecentResults=1`);
+  assert.equal((await found).headers()["osteon-warning"], "study-left-out");
   await page.getByText("Not listed: 1 study").waitFor();
   assert.deepEqual(await page.locator("main a[data-key]").allTextContents(), ["Current CT"]);
 });
@@ -90,7 +92,11 @@ test("OHIF offers no doubted prior, and no priors for a doubted study", async (t
     await page.goto(`${http}/ohif/viewer?StudyInstanceUIDs=${uid}`);
     await page.getByText(want.at(-1)).first().waitFor();
     assert.deepEqual([...new Set(await page.getByText(/^\w+ CT$/).allTextContents())].sort(), want);
+    await page.locator("#caution", { hasText: uid === current.uid ? /is not listed/ : /is in question/ }).waitFor();
   }
+  await page.goto(`${http}/#/studies/${current.uid}`);
+  await page.getByText("1 study under this ID is in question, and is not offered for comparison.").waitFor();
+  await page.getByRole("link", { name: /^Compare with CT of .*2024/ }).waitFor();
 });
 
 test("OHIF warns of a doubted study and of stray images", async (t) => {

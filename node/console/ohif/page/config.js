@@ -1,8 +1,9 @@
 // Configures OHIF for the node that serves it.
 
+import { noteLeftOut, showCautions, watchOpenedStudies } from "./cautions.js";
 import { compareExtension } from "./compare.js";
 import { cornerItems, edgeLetters, ohif, shownAs } from "./images.js";
-import { t, translated } from "./language.js";
+import { t } from "./language.js";
 import { noteOverlays } from "./overlays.js";
 import { guardedPane, notice, referredImage, renderedDocument, showProblem, watchPanes } from "./panes.js";
 import { correctedMetadata, imageLoader } from "./pixels.js";
@@ -42,36 +43,10 @@ async function certainPriors(current, studies) {
   const certain = new Set(listed
     .filter(({ study, doubted, mixed, placeholder }) => !doubted && !placeholder && (!mixed || study === current.studyInstanceUid))
     .map(({ study }) => study));
-  return certain.has(current.studyInstanceUid) ? studies.filter((s) => certain.has(s.studyInstanceUid)) : [current];
-}
-
-const cautions = () => [
-  ["patient-in-question", t("The patient of this study is in question. Ask a curator.")],
-  ["mixed-patients", t("Some images of this study name another patient. Ask a curator.")],
-  ["newer-version-waits", t("A device has sent this study again with changes. You see the earlier version.")],
-  ["images-missing", t("This study is incomplete. Some announced images have not arrived.")],
-  ["node-unheard", t("A part of the archive does not answer. The newest images of this study may be missing.")],
-  ["stale", t("A part of the archive does not answer. The newest images of this study may be missing.")],
-  ["patient-unchecked", t("The archive could not check whose study this is. Reload the page.")],
-];
-let warnedOf = "";
-
-/**
- * Shows the archive's warnings about the open studies.
- * @returns {Promise<void>}
- */
-async function warnOfPatient() {
-  const studies = new URLSearchParams(location.search).getAll("StudyInstanceUIDs").join(",");
-  if (studies === warnedOf) return;
-  warnedOf = studies;
-  const banner = /** @type {HTMLElement} */ (document.getElementById("caution"));
-  banner.textContent = "";
-  const warnings = await Promise.all(studies.split(",").filter(Boolean).map((uid) =>
-    fetch(`${dicomWeb}/studies/${encodeURIComponent(uid)}/series?limit=1`, { headers: { Accept: "application/dicom+json" } })
-      .then(({ status, headers }) => (status < 500 ? headers.get("Osteon-Warning") : "patient-unchecked"), () => "patient-unchecked")));
-  await translated;
-  if (studies !== warnedOf) return;
-  banner.textContent = cautions().filter(([code]) => warnings.join().includes(code)).map(([, text]) => text).join(" ");
+  if (!certain.has(current.studyInstanceUid)) return [current];
+  const inQuestion = new Set(listed.filter(({ doubted, mixed }) => doubted || mixed).map(({ study }) => study));
+  if (studies.some(({ studyInstanceUid: uid }) => !certain.has(uid) && inQuestion.has(uid))) noteLeftOut(current.studyInstanceUid);
+  return studies.filter((s) => certain.has(s.studyInstanceUid));
 }
 
 /**
@@ -116,6 +91,7 @@ const extension = {
     const [{ viewportOptions }] = services.hangingProtocolService.getProtocolById("default").stages[0].viewports;
     viewportOptions.initialImageOptions.defaultValue = { preset: "middle" };
     watchPanes();
+    watchOpenedStudies();
   },
 };
 
@@ -191,4 +167,4 @@ watchAccess();
 addEventListener("error", ({ target }) => {
   if (target instanceof HTMLScriptElement) showProblem(t("A part of the viewer could not be loaded. Reload the page."));
 }, true);
-setInterval(warnOfPatient, 250); // OHIF changes the address without an event
+setInterval(showCautions, 250); // OHIF changes the address without an event

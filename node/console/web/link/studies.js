@@ -7,7 +7,7 @@ import { dicomDate, moment, personName } from "../lib/format.js";
 import { language, t, tn } from "../lib/language.js";
 import { load } from "../lib/load.js";
 import { banner, empty, note, pageHeader } from "../lib/ui.js";
-import { missingBanner } from "../pages/study/caution.js";
+import { partBanners } from "../pages/study/caution.js";
 import { fetchStudy, offers, text } from "../pages/study/dicomweb.js";
 import { saveLink } from "../pages/study/documents.js";
 import { seriesBrowser, successive } from "../pages/study/series.js";
@@ -85,9 +85,9 @@ function chooser(link, found, choose) {
  * @returns {HTMLElement}
  */
 function studyView(link, uid, signal) {
-  return load(signal, (options) => fetchStudy(uid, options), ({ study, series, missing, resent, stale, unheard }) => {
+  return load(signal, (options) => fetchStudy(uid, options), ({ study, series, ...is }) => {
     if (!study || series.length === 0) {
-      return [pageHeader(t("Shared images")), empty(t("This study has nothing to show"),
+      return [pageHeader(t("Shared images")), partBanners(series, is), empty(t("This study has nothing to show"),
         t("Its files could not be shared, or they are no longer in the archive. Ask the sender."))];
     }
     const name = personName(text(study, "00100010")) || t("Unnamed patient");
@@ -100,9 +100,8 @@ function studyView(link, uid, signal) {
           link.download && saveLink(t("Download ZIP"), url("/zip", { query: { study: uid, language } }), ""),
         ],
       }),
-      resent && banner("warn", t("These images may be corrected"), h("p", null, t("The hospital has a newer version to check."))),
-      missingBanner(series, missing),
-      (stale || unheard) && banner("warn", t("A part of the archive does not answer. The newest images of this study may be missing.")),
+      is.resent && banner("warn", t("These images may be corrected"), h("p", null, t("The hospital has a newer version to check."))),
+      partBanners(series, is),
       seriesBrowser(series, name, signal),
     ];
   });

@@ -9,7 +9,7 @@ import { load } from "../lib/load.js";
 import { href, patientHref, studyHref } from "../lib/route.js";
 import { access } from "../lib/session.js";
 import { banner, card, empty, linkButton, note, pageHeader, table } from "../lib/ui.js";
-import { cautionBanner } from "./study/caution.js";
+import { cautionBanner, staleBanner } from "./study/caution.js";
 import { birthAndSex, cautionBadges, modalityBadges, patientName, studyLink, viewLink } from "./studyline.js";
 
 /** @import {Content} from "../lib/dom.js" */
@@ -27,9 +27,9 @@ export default function display({ query, signal }) {
   return [pageHeader(title), load(signal, (options) => post("/api/v1/search/display", { query: link }, options), (found) => {
     const studies = found.studies ?? [];
     if (studies.length === 0 && !found.doubted) {
-      return nothing(t("No images were found"), access.limited
+      return [found.stale && staleBanner(), nothing(t("No images were found"), access.limited
         ? t("They may not have arrived yet, or they are outside what your role may see.")
-        : t("They may not have arrived yet, or they are filed under another number."));
+        : t("They may not have arrived yet, or they are filed under another number."))];
     }
     const isCertain = !found.ambiguous && !found.doubted && !studies.some((s) => s.doubted || s.mixed);
     if (studies.length === 1 && isCertain && found.missing === 0) {
@@ -37,6 +37,7 @@ export default function display({ query, signal }) {
       return note(t("Opening the viewer…"));
     }
     return [
+      found.stale && staleBanner(),
       found.ambiguous && banner("warn", t("Check that you choose the right patient"),
         h("p", null, t("The link does not identify one patient. Different hospitals can use the same number."))),
       Boolean(found.doubted) && cautionBanner(tn(found.doubted ?? 0, "Not listed: {{count}} study under this ID",

@@ -8,7 +8,7 @@ import { load } from "../lib/load.js";
 import { ohifURL } from "../lib/ohif.js";
 import { href, patientHref } from "../lib/route.js";
 import { access, may } from "../lib/session.js";
-import { banner, card, empty, facts, linkButton, pageHeader, row, withTools } from "../lib/ui.js";
+import { banner, card, empty, facts, linkButton, note, pageHeader, row, withTools } from "../lib/ui.js";
 import { fineActions } from "./bulk/fine.js";
 import { programButtons } from "./buttons.js";
 import { studyActions } from "./curation.js";
@@ -16,7 +16,7 @@ import { deidentifiedButton } from "./deidentify/download.js";
 import { addDocumentButton } from "./import/document.js";
 import { studyLabels } from "./labels.js";
 import { shareButton } from "./share/create.js";
-import { cautionBanner, missingBanner } from "./study/caution.js";
+import { cautionBanner, partBanners } from "./study/caution.js";
 import { fetchStudy, text } from "./study/dicomweb.js";
 import { saveLink } from "./study/documents.js";
 import { sendButton } from "./study/send.js";
@@ -55,14 +55,9 @@ export default function studyPage({ params: { uid }, signal }) {
       series.some((one) => one.stray) && cautionBanner(t("Some images name another patient"), t("Their series are marked.")),
       is.resent && cautionBanner(t("A newer version of this study waits"),
         t("A device has sent it again with changes. You see the earlier version.")),
-      missingBanner(series, is.missing),
-      is.incomplete && banner("warn", t("This study is incomplete"),
-        h("p", null, t("The old archive did not send all of its images. Reload the page to try again."))),
+      partBanners(series, is),
       text(study, "00080056") === "UNAVAILABLE" && banner("bad", t("Images of this study are unavailable here"),
         h("p", null, t("They are stored on nodes that this node cannot reach now. Use another site, or try again later."))),
-      is.stale && banner("warn", t("This node is cut off from the other sites"),
-        h("p", null, t("Images and changes that arrived elsewhere since then may be missing here."))),
-      is.unheard && banner("warn", t("A part of the archive does not answer. The newest images of this study may be missing.")),
       may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing,
         (one, image) => [keyImageButton(image, reload), fineActions({ study: uid, patient: patientName(study), series: one, image }, reload)]),
       h("div", { class: "grid study-cards" },
@@ -144,7 +139,11 @@ function compareButton(uid, id, issuer, signal) {
   const place = h("span", { hidden: true });
   post("/api/v1/search/list", { patient_id: id, limit: priorsMax }, { signal }).then(({ studies }) => {
     const own = studies?.filter((s) => s.patient_id === id && s.issuer === issuer) ?? [];
-    place.replaceWith(compareLink(own.find((s) => s.study === uid), own) || "");
+    const current = own.find((s) => s.study === uid);
+    const leftOut = current?.doubted ? 0 : own.filter((s) => s !== current && (s.doubted || s.mixed)).length;
+    place.replaceWith(compareLink(current, own) || "", leftOut === 0 ? "" : note(tn(leftOut,
+      "{{count}} study under this ID is in question, and is not offered for comparison.",
+      "{{count}} studies under this ID are in question, and are not offered for comparison.")));
   }, () => place.remove()); // the patient's page shows the error
   return place;
 }

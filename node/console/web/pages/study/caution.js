@@ -18,11 +18,32 @@ export function cautionBanner(title, text) {
 }
 
 /**
+ * Says why a study is, or may be, only a part. A finished study gets no warning.
+ * @param {{size: number, modality: string}[]} series
+ * @param {{missing: number, incomplete: boolean, unheard: boolean, stale: boolean}} is
+ * @returns {import("../../lib/dom.js").Content}
+ */
+export function partBanners(series, is) {
+  return [
+    missingBanner(series, is.missing),
+    is.incomplete && banner("warn", t("This study is incomplete"),
+      h("p", null, t("The old archive did not send all of its images. Reload the page to try again."))),
+    is.unheard && banner("warn", t("A part of the archive does not answer. The newest images of this study may be missing.")),
+    is.stale && staleBanner(),
+  ];
+}
+
+/** @returns {HTMLElement} */
+export function staleBanner() {
+  return banner("info", t("The archive is not up to date here. Recent changes at other sites may not be shown."));
+}
+
+/**
  * @param {{size: number, modality: string}[]} series
  * @param {number} missing the announced images that have not arrived
  * @returns {HTMLElement | false}
  */
-export function missingBanner(series, missing) {
+function missingBanner(series, missing) {
   const arrived = series.filter(({ modality }) => !["SR", "DOC", "KO", "PR"].includes(modality))
     .reduce((sum, { size }) => sum + size, 0);
   return missing > 0 && banner("warn", t("This study is incomplete"),

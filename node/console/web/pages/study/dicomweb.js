@@ -167,7 +167,7 @@ export async function fetchStudy(uid, options) {
     resent: series.warnings.includes("newer-version-waits"),
     missing: series.missing,
     study: studies.matches.find((match) => text(match, "0020000D") === uid),
-    stale: studies.stale,
+    stale: studies.stale || series.stale,
     unheard: series.warnings.includes("node-unheard"),
     incomplete: series.incomplete,
     series: series.matches.map((match, i) => ({
