@@ -288,8 +288,8 @@ type aeMoreFlags struct {
 	CharacterSet    string   `help:"Specific Character Set (0008,0005) to assume when the device sends none, such as 'ISO_IR 100'." placeholder:"TERM"`
 	View            []string `help:"Let the device find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. ALIAS:KEYWORD=VALUE applies when the device calls that alias." placeholder:"KEYWORD=VALUE" sep:"none"`
 
-	ForeignPrefix  string `help:"With --issuer: send another hospital's patient who has no ID here as PREFIX, issuer, a dash and ID. Use it for a device that ignores issuers." placeholder:"PREFIX" kind:"id"`
-	KeepForeignIDs bool   `name:"keep-foreign-ids" help:"With --issuer: send other hospitals' studies as they are stored, without the patient's ID or issuer for this device."`
+	ForeignPrefix  string `help:"With --issuer: send another hospital's patient who has no ID here as PREFIX, issuer, a dash and ID. Default: X." placeholder:"PREFIX" kind:"id"`
+	KeepForeignIDs bool   `name:"keep-foreign-ids" help:"Send every study with its Patient ID and issuer as they are stored. Use it only for a device that tells issuers apart."`
 
 	CorrectsOwn bool `hidden:"" help:"No effect: every device corrects its own recent studies."`
 

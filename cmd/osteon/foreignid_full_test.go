@@ -23,7 +23,8 @@ func TestOrthancFilesAnotherHospitalsStudyUnderItsOwnPatient(t *testing.T) {
 		want         map[string]int // studies by Patient ID
 	}{
 		{"BARE", "--keep-foreign-ids", map[string]int{"6001": 2, "6002": 2}},
-		{"PREFIXED", "--foreign-prefix X", map[string]int{"6001": 2, "6002": 1, "XWEST-6001": 1}},
+		{"DEFAULT", "", map[string]int{"6001": 2, "6002": 1, "XWEST-6001": 1}},
+		{"PREFIXED", "--foreign-prefix EXT.", map[string]int{"6001": 2, "6002": 1, "EXT.WEST-6001": 1}},
 	} {
 		pacs.clear()
 		c.says("ae add "+tt.title+" --issuer EAST --address "+pacs.address+" "+tt.flags, "")

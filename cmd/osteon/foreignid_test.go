@@ -26,7 +26,7 @@ func newTwoHospitals(t *testing.T) (c *clinic, files []instance) {
 		c.examine(i+1, who)
 		files = append(files, examOf(t, i+1, who))
 	}
-	c.does("patient link 6001^^^EAST 6002^^^WEST --reason one", "ae add TEST --from 127.0.0.1 --issuer EAST --foreign-prefix X")
+	c.does("patient link 6001^^^EAST 6002^^^WEST --reason one", "ae add TEST --from 127.0.0.1 --issuer EAST")
 	for i := range files {
 		var err error
 		if files[i].data, err = get(t.Context(), c.node, files[i]); err != nil {
@@ -150,4 +150,34 @@ func TestAFileThatComesBackUnderItsForeignIDIsTheStoredObject(t *testing.T) {
 		}
 	}
 	c.awaitQuestions(2, "--kind=digest")
+}
+
+func TestADeviceWithoutAnIssuerCanTellEqualIDsApart(t *testing.T) {
+	t.Parallel()
+	c := newEmptyClinic(t)
+	exams := []struct{ who, registered, want string }{
+		{"6002 - ELM^RALF 19800808 M", "EAST", "EAST"}, {"6002 - ASH^ROSA 19430506 F", "WEST", "WEST"}, {"6003 - OAK^OLAF 19550607 M", "WEST", ""},
+	}
+	for i, e := range exams {
+		c.does("ae add TEST --from 127.0.0.1 --replace --issuer " + e.registered)
+		c.examine(i+1, e.who)
+	}
+	for _, flag := range []string{"", "--keep-foreign-ids"} {
+		c.does("ae add TEST --from 127.0.0.1 --replace " + flag)
+		for i, e := range exams {
+			sent := examOf(t, i+1, e.who)
+			data, err := get(t.Context(), c.node, sent)
+			d, unread := dicom.Decode(data, sent.syntax, dicom.Limits{})
+			if err != nil || unread != nil {
+				t.Fatal(err, unread)
+			}
+			if e.want == "" || flag != "" {
+				if !slices.Equal(data, sent.data) {
+					t.Errorf("%q %s: the file has changed", flag, e.who)
+				}
+			} else if id, issuer := d.String(dicom.PatientID), d.String(dicom.IssuerOfPatientID); id != "6002" || issuer != e.want {
+				t.Errorf("%s leaves as %s of %q", e.who, id, issuer)
+			}
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,6 +24,9 @@ const idRunesMax = 64
 // idHashBytes is the length of the hash that stands for an issuer and an ID that do not fit.
 const idHashBytes = 16
 
+// defaultPrefix begins a foreign ID for a device that has no prefix of its own.
+const defaultPrefix = "X"
+
 // An Addressee is a device that gets instances in one request. Such a device files them by their Patient
 // ID, and takes that ID to be one of its own hospital. It is safe for concurrent use.
 type Addressee struct {
@@ -33,11 +37,15 @@ type Addressee struct {
 	study string // the last one, with its answer
 	from  catalog.PatientKey
 	own   catalog.PatientKey
+	// lastID is the last Patient ID that sharesID has looked up, and isShared is its answer.
+	lastID   string
+	isShared bool
 }
 
 // Addressee returns the addressee with an AE title.
 func (f *Finder) Addressee(title string) *Addressee {
 	ae, _ := f.guard.Directory().Lookup(title)
+	ae.ForeignPrefix = cmp.Or(ae.ForeignPrefix, defaultPrefix)
 	return &Addressee{finder: f, ae: ae}
 }
 
@@ -47,20 +55,51 @@ func AddresseeOf(s *Service, title string) *Addressee { return s.finder.Addresse
 // rewrites reports whether the device gets foreign patients under other IDs. a may be nil.
 func (a *Addressee) rewrites() bool { return a != nil && a.ae.Issuer != "" && !a.ae.KeepsForeignIDs }
 
-// For returns an instance as the device must get it. That is the instance itself, unless the device has an
-// issuer and the patient has another. a may be nil.
+// For returns an instance as the device must get it. A device with an issuer gets a foreign patient
+// under another ID. A device without one gets the patient's issuer if several patients have the ID.
+// a may be nil.
 func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.Instance, error) {
 	whose := in.Whose()
 	if named := in.Located().Instance.PatientKey; whose.Stray && a != nil && named.Issuer != a.ae.Issuer && named.Issuer != "" {
 		whose.Patient = named // a stray's file may not show a merge
 	}
 	to, isForeign, err := a.patientFor(ctx, in.ShownIn(), whose)
+	if a != nil && a.ae.Issuer == "" && !a.ae.KeepsForeignIDs {
+		isForeign, err = a.sharesID(ctx, to)
+	}
 	if err != nil {
 		return nil, err
 	} else if !isForeign {
 		return in, nil
 	}
 	return retrieve.ForReceiver(a.finder.source, in, to), nil
+}
+
+// sharesID reports whether a patient has an issuer, and another patient has the same ID.
+func (a *Addressee) sharesID(ctx context.Context, key catalog.PatientKey) (bool, error) {
+	if key.Issuer == "" || key.ID == "" {
+		return false, nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lastID == key.ID {
+		return a.isShared, nil
+	}
+	r, done, err := a.finder.backlog.Reader()
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	patients := 0
+	q := &catalog.Query{Level: catalog.LevelPatient, Limit: 2, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
+	for _, err := range r.Search(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, q) {
+		if err != nil {
+			return false, err
+		}
+		patients++
+	}
+	a.lastID, a.isShared = key.ID, patients > 1
+	return a.isShared, nil
 }
 
 // Rename gives a match the patient that For gives its files, and returns that patient. a may be nil.
@@ -166,7 +205,7 @@ func (a *Addressee) behind(ctx context.Context, asked catalog.PatientKey, withLi
 // so there may be several. It refuses a hash, which has no index.
 func (a *Addressee) unprefixed(id string) (keys []catalog.PatientKey, _ error) {
 	rest, isPrefixed := strings.CutPrefix(id, a.ae.ForeignPrefix)
-	if !isPrefixed || a.ae.ForeignPrefix == "" {
+	if !isPrefixed {
 		return nil, nil
 	}
 	for i := 1; i < len(rest)-1; i++ {
@@ -217,12 +256,9 @@ func (a *Addressee) ownID(ctx context.Context, study string, from catalog.Patien
 	return own, err
 }
 
-// prefixed returns a foreign ID. With a prefix it includes the issuer, because two foreign hospitals use the
-// same numbers too.
+// prefixed returns a foreign ID. It includes the issuer, because two foreign hospitals use the same
+// numbers too.
 func (a *Addressee) prefixed(key catalog.PatientKey) string {
-	if a.ae.ForeignPrefix == "" {
-		return key.ID
-	}
 	if id := a.ae.ForeignPrefix + key.Issuer + "-" + key.ID; utf8.RuneCountInString(id) <= idRunesMax {
 		return id
 	}

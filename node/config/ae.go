@@ -46,6 +46,7 @@ type AE struct {
 	// UserRequired: it may call only in the name of a user who proves himself: by a passcode, a Kerberos ticket, a SAML assertion or a JSON Web Token.
 	UserRequired bool `yaml:"user_required" json:"user_required,omitempty"`
 	// ForeignPrefix begins the ID under which it gets a patient of another issuer who has no ID of its own issuer.
+	// Empty means X.
 	ForeignPrefix string `yaml:"foreign_prefix" json:"foreign_prefix,omitempty"`
 	// KeepForeignIDs: it gets the studies of other issuers as they are stored.
 	KeepForeignIDs bool `yaml:"keep_foreign_ids" json:"keep_foreign_ids,omitempty"`

@@ -180,7 +180,7 @@ settings:
   aes[].tls.cas: The names of ring CAs (`osteon ca list`) whose certificates identify the AE.
   aes[].tls.names: A certificate from one of those CAs must carry one of these names.
   aes[].user_required: The AE must identify a user by password, token, Kerberos ticket, SAML assertion or JSON Web Token.
-  aes[].foreign_prefix: Begins the ID under which the AE [gets another issuer's patient](guide/merger.md#what-a-device-gets) who has no ID of its own issuer.
+  aes[].foreign_prefix: Begins the ID under which the AE [gets another issuer's patient](guide/merger.md#what-a-device-gets) who has no ID of its own issuer. Without a value, the prefix is `X`.
   aes[].corrects_own: No effect. Every device corrects its own recent studies.
   aes[].keep_foreign_ids: The AE gets the studies of other issuers as they are stored.
   aes[].views[].alias: The called title to which this view applies.

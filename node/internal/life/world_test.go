@@ -179,7 +179,7 @@ func (w *world) setUp() {
 	for _, name := range []string{"OLD", "CLINIC", "RESEARCH"} {
 		ae := object{"title": name, "dicomweb": object{"url": "http://" + outsideAddress + "/" + name}}
 		if name == "CLINIC" {
-			ae["issuer"], ae["foreign_prefix"] = hospitals[0], "X"
+			ae["issuer"] = hospitals[0]
 		}
 		w.do(root, "POST /ae", ae)
 	}
@@ -207,9 +207,6 @@ func (w *world) setUp() {
 
 func (w *world) register(title, issuer string) {
 	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true}
-	if issuer != "" {
-		ae["foreign_prefix"] = "X"
-	}
 	w.do(root, "POST /ae", ae)
 }
 

@@ -295,7 +295,7 @@ function compatibilityEditor(ae) {
   return {
     content: section("Advanced settings", columns(
       field("Issuer of patient IDs", issuer, "Assumed for images that name no issuer. The device gets other hospitals' studies under the patient's ID of this issuer."),
-      field("Prefix for foreign IDs", prefix, "Marks the ID of a patient who has none of this issuer."),
+      field("Prefix for foreign IDs", prefix, "Marks the ID of a patient who has none of this issuer. Empty means X."),
       field("Character set", charset, "Assumed for images that name none, such as ISO_IR 100."),
       field("Address for commitment reports", reportAddress, "Only if it differs from the device's address."),
       field("AE title for commitment reports", reportTitle, "Only if it differs from the device's title."),
