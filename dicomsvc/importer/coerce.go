@@ -13,6 +13,12 @@ import (
 	"osteon/raft/catalog"
 )
 
+// The time format and the reason in the note that an import adds to the Original Attributes Sequence.
+const (
+	noteDate   = "20060102"
+	noteReason = "COERCE"
+)
+
 // coerce returns the data set of o with the identity of the target. The
 // replaced values go to the Original Attributes Sequence (PS3.3 §C.12.1.1.9), as IHE Import
 // Reconciliation asks. The result depends only on o, the target and the day of at.
@@ -80,8 +86,8 @@ func noteOriginal(header, original *dicom.Dataset, at time.Time) {
 				}
 			}
 		}
-		note.SetStrings(dicom.AttributeModificationDateTime, at.UTC().Format("20060102"))
-		note.SetStrings(dicom.ReasonForTheAttributeModification, "COERCE")
+		note.SetStrings(dicom.AttributeModificationDateTime, at.UTC().Format(noteDate))
+		note.SetStrings(dicom.ReasonForTheAttributeModification, noteReason)
 		if source := original.Get(dicom.InstitutionName); source != nil && source.Bulk == nil {
 			note.Set(dicom.Element{Tag: dicom.SourceOfPreviousValues, VR: dicom.LO, Value: source.Value})
 		}

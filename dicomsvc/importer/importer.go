@@ -21,6 +21,7 @@ import (
 	"osteon/dicomsvc/importer/media"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/workflow"
 	"osteon/raft/catalog"
 )
@@ -31,6 +32,7 @@ type Config struct {
 	Catalog  *catalog.Catalog
 	Backlog  *backlog.Queue
 	Query    *query.Service
+	Source   *retrieve.Source
 	Workflow *workflow.Service
 	Put      func(context.Context, ingest.PutRequest) (ingest.PutResult, error)
 	// Ring is optional. Without it, a bare ID finds a patient of ADT only under Issuer.
@@ -180,6 +182,9 @@ func (r *run) file(ctx context.Context, u upload) (result Result, isDone bool) {
 	r.choose(&u.Item)
 	result = ResultOf(u.Item)
 	result.Optional = u.Skip == notChosen
+	if r.target != nil && result.Outcome == "" {
+		result.Local = r.target.person()
+	}
 	var err error
 	switch {
 	case u.IsUndecided:

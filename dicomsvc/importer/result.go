@@ -36,6 +36,11 @@ type Subject struct {
 	Accession   string `json:"accession,omitempty"`
 }
 
+// person returns the Subject without its study.
+func (s Subject) person() *Subject {
+	return &Subject{Patient: s.Patient, PatientName: s.PatientName, BirthDate: s.BirthDate, Sex: s.Sex}
+}
+
 // A Result is the report on one file. The Subject of a DICOM file is the one that the file itself
 // names, even if the file is stored under another patient.
 type Result struct {
@@ -55,6 +60,11 @@ type Result struct {
 	Subject
 	Modality string `json:"modality,omitempty"`
 	Instance string `json:"instance,omitempty"`
+	// Local is the patient of the archive who has the file or gets it. It is nil for a new patient.
+	Local *Subject `json:"local_patient,omitempty"`
+	// NeedsPatient says that Local only has the file's Patient ID, and seems to be another person. The
+	// file is then stored only if the request names a patient.
+	NeedsPatient bool `json:"needs_patient,omitempty"`
 	// Optional marks a skipped document of an upload, which the curator may choose to import.
 	Optional bool `json:"optional,omitempty"`
 }

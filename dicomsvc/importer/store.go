@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
@@ -86,23 +87,32 @@ func (r *run) dicom(ctx context.Context, u upload, result *Result) error {
 	if err != nil {
 		return err
 	}
-	if result.Warning, err = r.checkPatient(ctx, o.header, held); err != nil {
+	if r.target != nil {
+		result.Warning, err = r.checkPatient(ctx, o.header, held)
+	} else {
+		err = r.checkOutsideID(ctx, patientOf(o.header), held, result)
+	}
+	if err != nil {
 		return err
 	}
 	if r.preview {
 		result.Outcome = held.outcome()
 		return r.warnOfTakenUID(ctx, held, patientOf(o.header).ID, result)
 	}
-	put := ingest.PutRequest{TransferSyntaxUID: syntax, Body: o.data.rest(0), Issuer: r.cfg.Issuer, ClaimedUID: facts.SOPInstanceUID}
-	if r.target != nil {
-		// A second run must produce the same bytes, so it takes the date of the first.
-		at := r.cfg.Now()
-		if held.instance != nil {
-			at = held.instance.ReceivedAt
-		}
-		t := r.target.filing(catalog.RuleOf(r.cfg.Catalog), subjectOf(o.header).traits())
-		put.Issuer = t.key.Issuer
-		if put.Body, err = r.coerce(o, t, at); err != nil {
+	filing, err := r.precedentFor(ctx, o.header, held)
+	switch {
+	case err != nil:
+		return fmt.Errorf("compare with the stored study: %w", err)
+	case filing != nil:
+	case r.target != nil:
+		t := r.target.filing(catalog.RuleOf(r.cfg.Catalog), result.traits())
+		filing = &precedent{issuer: t.key.Issuer, as: t, at: r.cfg.Now()}
+	default:
+		filing = &precedent{issuer: r.cfg.Issuer}
+	}
+	put := ingest.PutRequest{TransferSyntaxUID: syntax, Body: o.data.rest(0), Issuer: filing.issuer, ClaimedUID: facts.SOPInstanceUID}
+	if filing.as != nil {
+		if put.Body, err = r.coerce(o, filing.as, filing.at); err != nil {
 			return fmt.Errorf("change the patient: %w", err)
 		}
 		put.TransferSyntaxUID = o.syntax
@@ -171,6 +181,7 @@ func (r *run) put(ctx context.Context, req ingest.PutRequest, result *Result) er
 type holding struct {
 	study    *catalog.Study
 	instance *catalog.Instance // the served version
+	versions []catalog.Located // the served one first
 }
 
 func (h holding) outcome() Outcome {
@@ -198,7 +209,9 @@ func (r *run) lookUp(ctx context.Context, study, instance string) (h holding, er
 	}
 	for i := range versions {
 		if versions[i].Served {
-			h.instance = &versions[i].Instance
+			h.instance, h.versions = &versions[i].Instance, slices.Insert(h.versions, 0, versions[i])
+		} else if versions[i].State != catalog.VersionLimbo {
+			h.versions = append(h.versions, versions[i])
 		}
 	}
 	return h, nil

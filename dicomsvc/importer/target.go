@@ -217,9 +217,8 @@ func (s *Service) findOrder(ctx context.Context, p catalog.Principal, a Address)
 	return found[0], nil
 }
 
-// findPatient looks among the patients with studies, those with orders and those whom ADT has
-// named. A bare ID must be unique among all.
-func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Address) (*dicom.Dataset, error) {
+// patientsAt looks among the patients with studies, those with orders and those whom ADT has named.
+func (s *Service) patientsAt(ctx context.Context, p catalog.Principal, a Address) ([]*dicom.Dataset, error) {
 	found, err := s.search(ctx, p, catalog.LevelPatient, dicom.PatientID, a.Patient.ID)
 	if err == nil && s.cfg.Guard.Permits(p, access.Worklist) {
 		var orders []*dicom.Dataset
@@ -236,6 +235,12 @@ func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Addres
 	if err == nil && s.cfg.Guard.PermitsAll(p, access.Query) {
 		found, err = s.admitted(ctx, a, found)
 	}
+	return found, err
+}
+
+// findPatient returns the patient of an address. A bare ID must be unique.
+func (s *Service) findPatient(ctx context.Context, p catalog.Principal, a Address) (*dicom.Dataset, error) {
+	found, err := s.patientsAt(ctx, p, a)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,6 @@ func newImporter(cfg Config) *importer.Service {
 	return importer.New(importer.Config{
 		Guard: a.Guard(), Catalog: cfg.Catalog, Backlog: a.Backlog(), Query: a.Queries(), Workflow: a.Workflow(), Put: a.Put,
 		Issuer: cfg.Settings.Issuer, Dir: env.FS.PathJoin(cfg.Settings.Dir, importDir), FS: env.FS,
-		Ring: a.Ring(), Now: env.Now, Rand: env.Rand, Log: env.Log,
+		Ring: a.Ring(), Source: a.Source(), Now: env.Now, Rand: env.Rand, Log: env.Log,
 	})
 }

@@ -48,6 +48,8 @@ type Study struct {
 	Files      int      `json:"files"`
 	New        int      `json:"new"`
 	Warning    string   `json:"warning,omitempty"`
+	// Local is the patient of the archive who has the study, unless that is a new one.
+	Local *importer.Subject `json:"local_patient,omitempty"`
 }
 
 // A Note names a file that was not simply stored.
@@ -64,6 +66,9 @@ func newSummary(dryRun bool) *Summary {
 }
 
 func (s *Summary) add(r importer.Result) {
+	if r.NeedsPatient && r.Outcome != importer.Failed { // a dry run says what the import will do
+		r.Outcome, r.Reason = importer.Failed, r.Warning+"; choose the right local patient with --patient"
+	}
 	note := Note{r.Name, r.Reason}
 	if r.Kind != media.DICOM && r.Warning != "" && r.Outcome != importer.Failed {
 		s.Warnings, r.Warning = append(s.Warnings, Note{r.Name, r.Warning}), ""
@@ -98,7 +103,7 @@ func (s *Summary) count(r importer.Result) *Study {
 		study = &Study{Subject: r.Subject, Modalities: []string{}}
 		s.studies[key], s.Studies = study, append(s.Studies, study)
 	}
-	study.Files, study.Warning = study.Files+1, cmp.Or(study.Warning, r.Warning)
+	study.Files, study.Warning, study.Local = study.Files+1, cmp.Or(study.Warning, r.Warning), cmp.Or(study.Local, r.Local)
 	if i, found := slices.BinarySearch(study.Modalities, r.Modality); !found && r.Modality != "" {
 		study.Modalities = slices.Insert(study.Modalities, i, r.Modality)
 	}
@@ -139,6 +144,9 @@ func (s *Summary) Print(w io.Writer) {
 			last = who
 		}
 		line("  %s: %s, %d new", join(study.StudyDate, strings.Join(study.Modalities, "/"), study.Description, study.Study), files(study.Files), study.New)
+		if study.Local != nil && s.Target == nil {
+			line("  Local patient: %s", person(*study.Local))
+		}
 		if study.Warning != "" {
 			line("  Warning: %s. Check that this is the same person.", study.Warning)
 		}

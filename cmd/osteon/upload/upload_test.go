@@ -168,7 +168,7 @@ func TestImport(t *testing.T) {
 		"disc": testDisc, "damage": testDamage, "archives": testArchives, "patient": testPatient,
 		"documents": testDocuments, "order": testOrder, "refusals": testRefusals,
 		"solid": testSolid, "directory": testDirectory, "copies": testCopies, "people": testPeople,
-		"passed over": testPassedOver,
+		"passed over": testPassedOver, "again": testAgain, "outside ID": testOutsideID,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -248,7 +248,9 @@ func testPatient(s site) {
 	dry.DryRun = true
 	s.run(dry, fmt.Sprint(len(files), " 0 0 0 0"), dir)
 	s.run(toLocal, fmt.Sprint(len(files), " 0 0 0 0"), dir)
-	s.run(toLocal, fmt.Sprint("0 ", len(files), " 0 0 0"), dir)
+	for _, cfg := range []Config{toLocal, {}} {
+		s.run(cfg, fmt.Sprint("0 ", len(files), " 0 0 0"), dir)
+	}
 	for study, file := range files {
 		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(file))
 		check(s.T, err)
@@ -293,11 +295,13 @@ func testOrder(s site) {
 		dicom.ScheduledStationAETitle, "IMPORT", dicom.ScheduledProcedureStepStartDate, time.Now().Format("20060102"), dicom.ScheduledProcedureStepStartTime, "1200"))
 	_, _, err := s.node.Archive().Workflow().PutWorklistItem(s.Context(), s.system(), order)
 	check(s.T, err)
+	s.run(Config{}, "0 0 0 0 1", folder(s.T, map[string][]byte{"a": object(s.T, "ct-small.dcm", "7.3", "W7")})) // a stranger under the order's ID
 	dir := folder(s.T, map[string][]byte{"letter.pdf": []byte(pdf), "image": object(s.T, "ct-small.dcm", "7.2", "OUT7")})
 	s.run(Config{DryRun: true, To: admin.ImportAddress{Patient: "W7"}}, "1 0 1 0 0", dir)
 	for _, want := range []string{"2 0 0 0 0", "0 2 0 0 0"} {
 		s.run(Config{To: admin.ImportAddress{Order: "A7"}, SamePerson: true}, want, filepath.Join(dir, "letter.pdf"), filepath.Join(dir, "image"))
 	}
+	s.run(Config{}, "0 1 0 0 0", filepath.Join(dir, "image"))
 	for _, study := range []string{"7.1", "7.2"} {
 		if d, _ := s.stored(study); d.String(dicom.PatientID) != "W7" || d.String(dicom.AccessionNumber) != "A7" {
 			s.Errorf("%s has the patient %q and the number %q", study, d.String(dicom.PatientID), d.String(dicom.AccessionNumber))
@@ -319,12 +323,9 @@ func testRefusals(s site) {
 			s.Errorf("%+v: got %v, want %v", to, err, want)
 		}
 	}
-	check(s.T, s.node.Archive().Backlog().AwaitStudy(s.Context(), "1.1"))
 	stranger := folder(s.T, map[string][]byte{"a": object(s.T, "ct-small.dcm", "8.3", "L1", dicom.PatientBirthDate, "19991231")})
-	for _, to := range []admin.ImportAddress{{}, toLocal.To} {
-		if text := printed(s.run(Config{DryRun: true, To: to}, "1 0 0 0 0", stranger)); !strings.Contains(text, "Warning") {
-			s.Errorf("%+v: no warning in:\n%s", to, text)
-		}
+	if text := printed(s.run(Config{DryRun: true, To: toLocal.To}, "1 0 0 0 0", stranger)); !strings.Contains(text, "Warning") {
+		s.Errorf("no warning in:\n%s", text)
 	}
 	if s.run(Config{}, "0 0 1 0 0", folder(s.T, map[string][]byte{"a.txt": []byte("text")})).Err() == nil {
 		s.Error("an import of nothing succeeded")

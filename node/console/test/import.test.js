@@ -102,8 +102,8 @@ test("an outside study is filed under a local patient, after a warning about the
   const outside = study({ name: "Outside^Olga", id: "L1", issuer: "NORTH", birth: "19550505" });
   const page = await open(t);
   await choose(page, numbered("IM", outside));
-  await page.getByText("the same ID, and seems to be another person").waitFor();
-  await page.getByLabel("A local patient").check();
+  await page.getByText(/Local\^Lena.*has the same ID, and seems to be another person/).waitFor();
+  assert.ok(await page.getByLabel("A local patient").isChecked());
   await press(page, "Import");
   await page.getByRole("alert").getByText("choose one of the matches").waitFor();
   await page.getByLabel("Patient", { exact: true }).fill("Local");
@@ -115,6 +115,12 @@ test("an outside study is filed under a local patient, after a warning about the
   await shot(page, "import-confirm");
   await press(dialog, "Import anyway");
   assert.equal(await result(page), "3 files stored");
+
+  await choose(page, numbered("IM", outside));
+  await rows(page, "Studies found").getByText("Already stored").waitFor();
+  await press(page, "Import");
+  assert.equal(await result(page), "0 files stored and 3 already stored");
+  assert.match(await rows(page, "Studies imported").innerText(), /Outside, Olga.*Local, Lena.*L1/s);
   await rows(page, "Studies imported").getByRole("link").click();
   await page.getByRole("heading", { level: 1, name: "Local, Lena" }).waitFor();
 });

@@ -55,10 +55,14 @@ export function targetChooser({ images, documents, upload }) {
     });
   }
   if (!upload && (images.length > 0 || documents.length === 0)) {
-    options.unshift({
+    const isTaken = images.some((line) => line.needs_patient);
+    options.splice(isTaken ? options.length : 0, 0, {
       label: "The patients named in the files", read: () => null,
-      hint: documents.length > 0 ? "The DICOM files are stored as they are. The documents will fail, since they name no patient."
-        : "The files are stored as they are.",
+      hint: [
+        documents.length > 0 ? "The DICOM files are stored as they are. The documents will fail, since they name no patient."
+          : "The files are stored as they are.",
+        isTaken && "A file will fail if its ID is that of another person here.",
+      ].filter(Boolean).join(" "),
     });
   }
   return alternatives("File under", options);

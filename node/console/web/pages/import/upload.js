@@ -23,6 +23,9 @@ import { RequestError, sessionEnded, url } from "../../lib/api.js";
  * @property {string} [description]
  * @property {string} [accession]
  * @property {string} [modality]
+ * @property {{patient: string, patient_name?: string, birth_date?: string, sex?: string}} [local_patient]
+ *   the patient of the archive who has the file or gets it
+ * @property {boolean} [needs_patient] local_patient only has the file's ID, so the file needs a target
  * @property {boolean} [optional] a document of an upload, which the curator may choose to import
  */
 

@@ -203,6 +203,15 @@ export function tally(lines) {
 }
 
 /**
+ * @param {Line[]} study
+ * @returns {Content}
+ */
+function localPatient(study) {
+  const local = study.find((line) => line.local_patient)?.local_patient;
+  return local ? [h("div", null, nameOf(local.patient_name)), note(identity(local))] : "As in the files";
+}
+
+/**
  * @param {Line[]} lines of an import
  * @returns {Content}
  */
@@ -224,6 +233,7 @@ export function resultView(lines) {
         cell: ([l]) => (may("query") && l.study ? h("a", { href: studyHref(l.study) }, studyName(l)) : studyName(l)),
       },
       { title: "Patient in the files", class: "wraps", cell: ([l]) => nameOf(l.patient_name) },
+      { title: "Local patient", class: "wraps", cell: localPatient },
       { title: "Stored", class: "end", cell: (all) => number(withOutcome(all, "stored").length) },
       { title: "Already stored", class: "end", cell: (all) => number(withOutcome(all, "duplicate").length) },
     ])),
