@@ -26,7 +26,9 @@ type rescueCmd struct {
 	Keys   string   `help:"File from osteon backup. Default with --identity: the newest automatic backup in the directories." type:"path" placeholder:"FILE"`
 	Out    string   `help:"Directory for the DICOM files and the report. Files from an earlier rescue are kept." required:"" type:"path" placeholder:"DIR"`
 
-	Store    string `help:"Send the instances to this AE instead of writing files; --out gets the report, and the images that the AE must not get. Add --original to refill a ring made by osteon restore." placeholder:"AET@HOST:PORT"`
+	Rejected string `help:"Directory outside --out for the images that the ring did not show: rejected and expired ones, and further versions. Without it, they are only counted." type:"path" placeholder:"DIR"`
+
+	Store    string `help:"Send the instances to this AE instead of writing files; --out gets the report, and the images that the AE could misfile. Add --original to refill a ring made by osteon restore." placeholder:"AET@HOST:PORT"`
 	Original bool   `help:"Rescue the instances as they were received, without corrections. A ring made by osteon restore applies the corrections again."`
 
 	WithIssuer bool `help:"Write the patient's Issuer of Patient ID into the files that lack it, so that another archive can tell equal IDs apart."`
@@ -61,6 +63,22 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
+// isWithin reports whether an absolute path is dir or lies below it, also by links. Neither need exist.
+func isWithin(path, dir string) bool {
+	rest, err := filepath.Rel(withoutLinks(dir), withoutLinks(path))
+	return err == nil && filepath.IsLocal(rest)
+}
+
+// withoutLinks resolves the links in the part of a path that exists.
+func withoutLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	} else if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(withoutLinks(parent), filepath.Base(path))
+	}
+	return path
+}
+
 // Help is shown below the flags.
 func (rescueCmd) Help() string {
 	return "Rescue reads studies from the disks of a ring that no longer runs. Stop every node that uses the directories first: " +
@@ -68,13 +86,16 @@ func (rescueCmd) Help() string {
 		"Without --identity and --passphrase-file, the keys come from the node directories that still hold their root.key. " +
 		"Those directories also yield the instances that were not sealed yet.\n\n" +
 		"With --identity, the folder backup opens the journals, and the packs that were sealed after it was written.\n\n" +
-		"Rejected images go to the folder rejected in --out. Keep that folder out of any other archive.\n\n" +
+		"--out gets only what the ring showed. Rejected images are written only to --rejected. Keep that directory out of any other archive.\n\n" +
 		"The audit records of all sources go to audit.jsonl in --out. That file names patients."
 }
 
 func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	if c.WithIssuer && c.Original {
 		return fmt.Errorf("%w: the issuer cannot be written into originals; leave out --with-issuer or --original", term.ErrUsage)
+	}
+	if c.Rejected != "" && (isWithin(c.Rejected, c.Out) || isWithin(c.Out, c.Rejected)) {
+		return fmt.Errorf("%w: --rejected and --out must not lie inside each other, because an import would show the rejected images; name another directory", term.ErrUsage)
 	}
 	log, err := config.NewLog(g.stderr, config.LogConfig{Level: "warn"})
 	if err != nil {
@@ -111,7 +132,7 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	defer table.Close()
 	backup := rescue.NewBackupReader(table)
-	cfg, to := rescue.Config{FS: vfs.Default, Table: backup, Shards: dirs, Copies: copies, Out: c.Out, Original: c.Original, WithIssuer: c.WithIssuer, Log: log}, filepath.Clean(c.Out)
+	cfg, to := rescue.Config{FS: vfs.Default, Table: backup, Shards: dirs, Copies: copies, Out: c.Out, Rejected: c.Rejected, Original: c.Original, WithIssuer: c.WithIssuer, Log: log}, filepath.Clean(c.Out)
 	node.PrepareRescue(ctx, &cfg, nodes)
 	for _, j := range cfg.Unopened {
 		log.Warn("journal not read in full; it may hold instances that were not sealed", "dir", j.Dir, "err", j.Why)
@@ -125,6 +146,9 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 		cfg.Store, to = at.store, c.Store
 	}
 	r, err := rescue.Run(ctx, cfg)
+	if errors.Is(err, rescue.ErrNoPlace) {
+		return fmt.Errorf("%w: %w; repeat the command with --rejected DIR, which moves them there", term.ErrUsage, rescue.ErrNoPlace)
+	}
 	if errors.Is(err, rescue.ErrSharedIDs) {
 		return fmt.Errorf("%w: nothing was sent to %s: %w; repeat the command with --with-issuer and without --original", term.ErrUsage, c.Store, rescue.ErrSharedIDs)
 	}

@@ -39,18 +39,18 @@ func TestARescueForAnotherArchive(t *testing.T) {
 	command := []string{"rescue", "--shards", old.at.Dir, "--keys", backup, "--identity", key}
 	run := func(code int, out string, flags ...string) (said string, r rescue.Report) {
 		t.Helper()
-		got := osteon(t, slices.Concat(command, []string{"--out", out}, flags)...)
+		got := osteon(t, slices.Concat(command, []string{"--out", out, "--rejected", out + "-rejected"}, flags)...)
 		text, err := os.ReadFile(filepath.Join(out, "report.json"))
 		if old.check(err, json.Unmarshal(text, &r)); got.code != code || r.Instances != 4 || r.Further != 0 {
 			t.Fatalf("%v: got %+v and %s, want exit code %d", flags, got, text, code)
 		}
 		return got.out + got.err, r
 	}
-	const apart = "rejected/safety/2.25.3/2.25.3.0/2.25.3.1.dcm"
+	const apart = "-rejected/safety/2.25.3/2.25.3.0/2.25.3.1.dcm"
 	wantFiles := func(out, pattern string, n int) {
 		t.Helper()
 		files, _ := filepath.Glob(filepath.Join(out, pattern))
-		if _, err := os.Stat(filepath.Join(out, apart)); len(files) != n || err != nil {
+		if _, err := os.Stat(out + apart); len(files) != n || err != nil {
 			t.Fatalf("got %q, want %d files, and the rejected one apart: %v", files, n, err)
 		}
 	}
@@ -60,12 +60,12 @@ func TestARescueForAnotherArchive(t *testing.T) {
 	if got := fmt.Sprint(r.Rejected, r.RejectedStudies, r.WithoutIssuer, r.SharedIDs); got != "1 [{2.25.3 safety 1}] 3 [2.25.1 2.25.2]" {
 		t.Errorf("got %s", got)
 	}
-	if !strings.Contains(said, "folder rejected") || !strings.Contains(said, "--with-issuer") {
+	if !strings.Contains(said, "are not in --out") || !strings.Contains(said, "--with-issuer") {
 		t.Errorf("got %s", said)
 	}
 
 	// An earlier release wrote the rejected image among the others. A second run mends that folder.
-	old.check(os.CopyFS(out, os.DirFS(filepath.Join(out, "rejected/safety"))), os.RemoveAll(filepath.Join(out, "rejected")))
+	old.check(os.CopyFS(out, os.DirFS(out+"-rejected/safety")), os.RemoveAll(out+"-rejected"))
 	run(exitOK, out, "--with-issuer")
 	wantFiles(out, "*/*/*.dcm", 3)
 	if got, err := os.ReadFile(filepath.Join(out, "2.25.2/2.25.2.0/2.25.2.1.dcm")); !strings.Contains(string(got), "SOUTH") {
@@ -76,6 +76,14 @@ func TestARescueForAnotherArchive(t *testing.T) {
 	}
 	if got := osteon(t, append(command, "--out", out, "--with-issuer", "--original")...); got.code != exitUsage {
 		t.Errorf("with --original: got %+v", got)
+	}
+
+	link := filepath.Join(dir, "link")
+	old.check(os.Symlink(out, link))
+	for _, inside := range []string{out, filepath.Join(out, "rejected"), filepath.Join(link, "a/b"), dir} {
+		if got := osteon(t, slices.Concat(command, []string{"--out", out, "--rejected", inside})...); got.code != exitUsage {
+			t.Errorf("--rejected %s: got %+v", inside, got)
+		}
 	}
 
 	wantStudies := func(r *loneRing, want string) {
@@ -93,7 +101,7 @@ func TestARescueForAnotherArchive(t *testing.T) {
 	const whole = "NORTH 1/1, SOUTH 1/1, NORTH 0/1"
 	imported := startLoneRing(t, dir, "imported", "a", "restore", backup, "--identity", key)
 	imported.run("import", out)
-	wantStudies(imported, whole)
+	wantStudies(imported, "NORTH 1/1, SOUTH 1/1")
 
 	refilled := startLoneRing(t, dir, "refilled", "a", "restore", backup, "--identity", key)
 	if _, r = run(exitOK, t.TempDir(), "--original", "--store", "OSTEON@"+refilled.at.DIMSE); r.RejectedSent != 1 {
@@ -183,8 +191,8 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 	run := func(what string, files, says []string, flags ...string) {
 		t.Helper()
 		out := t.TempDir()
-		got := osteon(t, append([]string{"rescue", "--out", out}, flags...)...)
-		report, _ := os.ReadFile(filepath.Join(out, "report.json"))
+		got := osteon(t, append([]string{"rescue", "--out", filepath.Join(out, "out"), "--rejected", filepath.Join(out, "rejected")}, flags...)...)
+		report, _ := os.ReadFile(filepath.Join(out, "out/report.json"))
 		said := got.out + got.err + strings.Join(strings.Fields(string(report)), "")
 		if got.code != exitOK || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(said, s) }) {
 			t.Errorf("%s: got exit code %d and %s; want %q", what, got.code, said, says)
@@ -196,7 +204,7 @@ func TestARefillShowsWhatTheOldRingShowed(t *testing.T) {
 		}
 	}
 	keyFile := []string{"--keys", backup, "--identity", key, "--shards", filepath.Join(old.at.Dir, "shards")}
-	run("a catalog that is older than the keys", []string{restored, expired, part}, nil, "--keys", backup, "--identity", key, "--shards", earlier)
+	run("a catalog that is older than the keys", []string{"out/" + restored, expired, part}, nil, "--keys", backup, "--identity", key, "--shards", earlier)
 	run("a key file alone", []string{"rejected/safety/" + restored, expired, part}, []string{"a curator has restored", `"expired":["2.25.2"]`, "from before version 1.0"}, keyFile...)
 
 	refill := func(name string, files, says []string, want string, flags ...string) {

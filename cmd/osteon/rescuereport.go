@@ -62,18 +62,19 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{len(r.Uncorrected), "studies have an instance that could not be corrected, and may name the wrong patient; report.json lists them under uncorrected"},
 		{len(r.CheckPatient), "studies may name the wrong patient; check the studies under check_patient in report.json before you use them"},
 		{len(r.PatientConflicts), "of these seem to hold another person's images, or have an unconfirmed move; see patient_conflicts"},
-		{r.Rejected - r.RejectedSent, "rejected images and rejection notes are set apart in the folder " + rescue.RejectedDir + "; do not import it into another archive; report.json gives the reasons under rejected_studies"},
+		{r.Rejected - r.RejectedSent, "rejected images and rejection notes are not in --out; report.json gives the reasons under rejected_studies"},
 		{r.RejectedSent, "rejected images and rejection notes were sent; check that the receiver hides those under rejected_studies in report.json"},
 		{len(r.Overruled), "studies have images that were restored after a rejection note; the note is set apart, because it would hide them again; report.json lists them under overruled"},
 		{len(r.Expired), "studies were hidden as expired; report.json lists them under expired"},
-		{len(r.Withheld), "studies have instances that went to --out and not to the receiver, because they were hidden or share a Patient ID; keep those files; report.json lists them under withheld"},
+		{len(r.Withheld), "studies have instances that did not go to the receiver, because they were hidden or share a Patient ID; keep their files; report.json lists them under withheld"},
 		{r.WithoutIssuer, "instances lack the issuer of their Patient ID; --with-issuer adds it, except in the studies under check_patient"},
 		{len(r.SharedIDs), "studies have the Patient ID of another patient, and no issuer; report.json lists them under shared_ids"},
 		{r.IssuerUnrecorded, "instances name no issuer, and this backup of an earlier release records none; if the ring served several hospitals, check the patients who share an ID"},
 		{r.WithoutArrival, "instances were sent without the issuer, character set, site, sender and time of their arrival, because the receiver was not restored from this backup; it may join patients with equal IDs"},
 		{r.IssuerUnknown, "instances have no issuer in this backup of an earlier release; those that name none got the issuer that their sender has now"},
 		{len(r.KeptApart), "studies got an issuer UNKNOWN-..., because another patient has their ID; report.json lists them, and osteon patient merge corrects them"},
-		{r.Further, "instances are additional versions of a UID that already has a file"},
+		{r.Further, "instances are further versions of a UID, and are not in --out"},
+		{r.NotWritten, "of the rejected images and further versions were not written; to keep them, repeat with --rejected DIR, and keep DIR out of any other archive"},
 		{r.Deleted, "instances were skipped because they had been deleted"},
 		{r.UnderDeletedUIDs, "instances in newer packs were skipped because the backup lists their UIDs as deleted; if they were readmitted, rescue with a newer backup"},
 		{r.DeletedSince, "of the rescued instances were deleted after this backup was written; to leave them out, rescue with a newer backup"},
@@ -97,7 +98,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 	for _, j := range r.Unopened {
 		fmt.Fprintf(w, "not read    the journal in %s, which may hold unsealed instances: %s\n", term.Escape(j.Dir), term.Escape(j.Why))
 	}
-	if r.Unsealed > r.UnsealedRescued || r.UnknownShards+r.Untraced+r.UnderDeletedUIDs+len(r.Unopened) > 0 {
+	if r.Unsealed > r.UnsealedRescued || r.NotWritten+r.UnknownShards+r.Untraced+r.UnderDeletedUIDs+len(r.Unopened) > 0 {
 		fmt.Fprintln(w, "keep        the old disks, because they may hold more images; the manual's page on rescue says how to check that")
 	}
 	for _, l := range r.Lost {

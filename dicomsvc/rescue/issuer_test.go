@@ -85,10 +85,10 @@ func TestWithIssuerLeavesNoFileWithoutItBehind(t *testing.T) {
 		if _, err := Run(t.Context(), b.twoHospitals(withIssuer)); err != nil {
 			t.Fatal(err)
 		}
-		images = append(images, b.images())
+		images = append(images, strings.Split(b.images(), " versions/")[0])
 	}
-	if images[2] != images[0] {
-		t.Errorf("got %q, want %q", images[2], images[0])
+	if images[1] != images[0] || images[2] != images[0] {
+		t.Errorf("got %q, want the same files three times", images)
 	}
 }
 

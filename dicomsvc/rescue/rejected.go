@@ -17,10 +17,7 @@ import (
 // This file finds the instances that the ring hid, so that no other archive shows them. A catalog
 // knows all rejections. A table has only those of people, and the rejection notes have the others.
 
-// RejectedDir is the folder in Config.Out for rejected instances. It has a folder for each reason.
-const RejectedDir = "rejected"
-
-// reasonWords are those of osteon study reject.
+// reasonWords are those of osteon study reject. They name the folders in Config.Rejected.
 var reasonWords = map[catalog.Reason]string{
 	catalog.RejectedForQuality: "quality", catalog.RejectedForSafety: "safety",
 	catalog.RejectedForWorklist: "worklist", catalog.RejectedAsExpired: "expired",
@@ -174,17 +171,4 @@ func (r *run) rejection(ctx context.Context, study string, in *erasure.ManifestI
 // isStricter reports whether the reason a hides an instance from more people than b, which may be 0.
 func isStricter(a, b catalog.Reason) bool {
 	return b == 0 || b.Rule().QualityView && !a.Rule().QualityView
-}
-
-// moveApart moves a rejected instance's file that an earlier rescue wrote among the ordinary ones.
-func (r *run) moveApart(name, folder string) error {
-	fs := r.cfg.FS
-	from, to := fs.PathJoin(r.cfg.Out, name), fs.PathJoin(r.cfg.Out, folder, name)
-	if !exists(fs, from) {
-		return nil
-	}
-	if err := cmp.Or(fs.MkdirAll(fs.PathDir(to), 0o700), fs.Rename(from, to)); err != nil {
-		return &writeError{name, err}
-	}
-	return nil
 }

@@ -2,6 +2,7 @@ package rescue
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -39,7 +40,7 @@ func keyObject(t *testing.T, n int, title string, named int) *Journalled {
 
 // withJournal returns the Config of a rescue that has no catalog.
 func (b *bones) withJournal(instances ...*Journalled) Config {
-	return Config{FS: b.fs, Table: bytes.NewReader(b.table()), Shards: b.dirs, Out: "out", Journals: func(yield func(*Journalled, error) bool) {
+	return Config{FS: b.fs, Table: bytes.NewReader(b.table()), Shards: b.dirs, Out: "out", Rejected: "apart", Journals: func(yield func(*Journalled, error) bool) {
 		for i := 0; i < len(instances) && yield(instances[i], nil); i++ {
 		}
 	}}
@@ -47,7 +48,10 @@ func (b *bones) withJournal(instances ...*Journalled) Config {
 
 func (b *bones) images() string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(written(b.t, b.fs, "out"))), func(name string) bool { return name == "report.json" })
-	return strings.NewReplacer("1.2/1.2.1/1.2.1.", "", ".dcm", "", RejectedDir+"/", "").Replace(strings.Join(names, " "))
+	if exists(b.fs, "apart") {
+		names = append(names, slices.Sorted(maps.Keys(written(b.t, b.fs, "apart")))...)
+	}
+	return strings.NewReplacer("1.2/1.2.1/1.2.1.", "", ".dcm", "").Replace(strings.Join(names, " "))
 }
 
 func TestWithoutACatalogTheTableAndTheNotesReject(t *testing.T) {
@@ -92,5 +96,41 @@ func TestANoteThatIsReadTooLateStopsTheRescueUntilItIsRepeated(t *testing.T) {
 	}
 	if _, err := Run(t.Context(), b.withJournal(note)); err != nil || b.images() != "safety/1 safety/2" {
 		t.Errorf("the second run: got %q, %v", b.images(), err)
+	}
+}
+
+func TestWhatTheRingDidNotShowStaysOutOfTheOutput(t *testing.T) {
+	t.Parallel()
+	b, further := newBones(t), newVersion("1.2.1.2", 3, 300)
+	b.seal("1.2", newVersion("1.2.1.1", 1, 100), newVersion("1.2.1.2", 2, 200), further)
+	b.decisions = []catalog.Command{catalog.Reject{Removal: catalog.Removal{Study: "1.2", Instances: []string{"1.2.1.1"}}, Reason: catalog.RejectedForWorklist}}
+	run := func(rejected string) (*Report, error) {
+		cfg := b.withJournal()
+		cfg.Rejected = rejected
+		return Run(t.Context(), cfg)
+	}
+	if r, err := run(""); err != nil || b.images() != "2" || r.NotWritten != 2 || r.Rejected != 1 || r.Further != 1 {
+		t.Fatalf("without a second place: got %q, %+v, %v", b.images(), r, err)
+	}
+	hashed := fmt.Sprintf("2-%.8x", sha256.Sum256(further.data))
+	want := "2 versions/" + hashed + " worklist/1"
+	if r, err := run("apart"); err != nil || b.images() != want || r.NotWritten != 0 {
+		t.Fatalf("got %q, %+v, %v; want %q", b.images(), r, err, want)
+	}
+	// Earlier releases wrote these files into the output.
+	for to, from := range map[string]string{
+		"out/rejected/worklist/1.2/1.2.1/1.2.1.1.dcm": "apart/worklist/1.2/1.2.1/1.2.1.1.dcm",
+		"out/1.2/1.2.1/1.2.1.1.dcm":                   "apart/worklist/1.2/1.2.1/1.2.1.1.dcm",
+		"out/1.2/1.2.1/1.2.1." + hashed + ".dcm":      "apart/versions/1.2/1.2.1/1.2.1." + hashed + ".dcm",
+	} {
+		if err := errors.Join(b.fs.MkdirAll(b.fs.PathDir(to), 0o700), b.fs.Rename(from, to)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := run(""); !errors.Is(err, ErrNoPlace) || !exists(b.fs, to) {
+			t.Errorf("%s without a second place: got %v, want %v", to, err, ErrNoPlace)
+		}
+		if _, err := run("apart"); err != nil || b.images() != want || exists(b.fs, "out/rejected") {
+			t.Errorf("%s: got %q, %v; want %q", to, b.images(), err, want)
+		}
 	}
 }

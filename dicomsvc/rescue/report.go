@@ -21,7 +21,7 @@ type Report struct {
 	Made    time.Time `json:"keys_made"`
 
 	Packs     int   `json:"packs"`
-	Instances int   `json:"instances"` // written, or there already
+	Instances int   `json:"instances"` // written, there already, or NotWritten
 	There     int   `json:"there_already"`
 	Bytes     int64 `json:"bytes"`
 	// Resealed are those of Packs that were read from the packs that have replaced them.
@@ -32,7 +32,7 @@ type Report struct {
 	NewerPacks int `json:"newer_packs,omitempty"`
 	// Journalled are those of Instances that came from journals.
 	Journalled int `json:"from_journals"`
-	// Further are those written with other content under a UID that has a file: they are beside it, with the start of their SHA-256 in the name.
+	// Further are those of Instances under whose UID the ring served another version. They go to Config.Rejected.
 	Further int `json:"further_versions"`
 	// Deleted are versions left out because they had been deleted.
 	Deleted int `json:"deleted"`
@@ -54,11 +54,13 @@ type Report struct {
 	// Held are the Study Instance UIDs, the first lostMax, of which nothing may be deleted.
 	Held []string `json:"held,omitempty"`
 
-	// Rejected are those of Instances that the ring hid, with the rejection notes. Their files are below
-	// RejectedDir, except for the RejectedSent that Config.Store took.
+	// Rejected are those of Instances that the ring hid, with the rejection notes. Their files go to
+	// Config.Rejected, except for the RejectedSent that Config.Store took.
 	Rejected        int             `json:"rejected,omitempty"`
 	RejectedSent    int             `json:"rejected_sent,omitempty"`
 	RejectedStudies []RejectedStudy `json:"rejected_studies,omitempty"`
+	// NotWritten are those of Rejected and Further that have no file, because Config.Rejected is empty.
+	NotWritten int `json:"not_written,omitempty"`
 	// Overruled holds, by study, the instances that the ring showed although a note rejects them. Such
 	// a note is withheld, together with the instances that it still rejects.
 	Overruled map[string][]string `json:"overruled,omitempty"`
@@ -68,7 +70,7 @@ type Report struct {
 	// Expired are the studies that the table marks as hidden for their age. Some may have been sent
 	// again since. Unless a catalog tells which, all their instances count as rejected.
 	Expired []string `json:"expired,omitempty"`
-	// Withheld counts, by study, those of Instances that went to Config.Out and not to Config.Store.
+	// Withheld counts, by study, those of Instances that did not go to Config.Store.
 	Withheld map[string]int `json:"withheld,omitempty"`
 
 	// WithoutIssuer are those of Instances that lack the issuer which the ring had for their Patient ID.

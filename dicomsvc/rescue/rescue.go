@@ -44,10 +44,13 @@ type Config struct {
 	// Copies are off-ring copies that are in no directory.
 	Copies []*bucket.Bucket
 	// Out gets STUDY/SERIES/INSTANCE.dcm, named by UIDs, and report.json. What is there already and whole is left as it is, so that a
-	// rescue that broke off goes on where it ended. Rejected instances go below RejectedDir.
+	// rescue that broke off goes on where it ended.
 	Out string
+	// Rejected gets the instances that the ring did not show, in a folder for each reason. It must lie
+	// outside Out. If it is empty, they are only counted.
+	Rejected string
 	// Store is given every instance instead of a file; Out gets the report only. What it says ErrRefused to is lost, anything else is tried again, and ends
-	// the rescue when that does not help. If it returns ErrWithheld, Out gets the file. May be nil.
+	// the rescue when that does not help. If it returns ErrWithheld, the instance becomes a file. May be nil.
 	Store func(ctx context.Context, in *Given) error
 	// Original writes what was received, without corrections.
 	Original bool
@@ -105,6 +108,9 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cfg.FS.MkdirAll(cfg.Out, 0o700); err != nil {
 		return r.report, fmt.Errorf("make %s: %w", cfg.Out, err)
 	}
+	if err := r.setApart(formerRejectedDir, ""); err != nil {
+		return r.report, err
+	}
 	packs, unread := r.readPacks()
 	r.patients.doubted = maps.Clone(r.suspects.check)
 	r.scoutFault = r.scout(ctx, packs, unread, r.noteOrigins)
@@ -124,7 +130,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r.report.UnknownShards = max(0, r.files-r.used)
 	text, err := json.MarshalIndent(r.report, "", "  ")
 	if err == nil {
-		err = r.write("report.json", func(w io.Writer) error {
+		err = r.write(cfg.FS.PathJoin(cfg.Out, "report.json"), func(w io.Writer) error {
 			_, err := w.Write(append(text, '\n'))
 			return err
 		})

@@ -177,7 +177,7 @@ func (b *bones) table() []byte {
 
 func (b *bones) rescue(dirs ...string) *Report {
 	b.t.Helper()
-	r, err := Run(b.t.Context(), Config{FS: b.fs, Table: bytes.NewReader(b.table()), Shards: dirs, Out: "out"})
+	r, err := Run(b.t.Context(), Config{FS: b.fs, Table: bytes.NewReader(b.table()), Shards: dirs, Out: "out", Rejected: "apart"})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -245,13 +245,14 @@ func TestRescueFromWhatIsLeft(t *testing.T) {
 	suffix := fmt.Sprintf("-%x.dcm", sha256.Sum256(other.data))[:17] + ".dcm"
 	want := map[string]version{
 		"1.2/1.2.1/1.2.1.1.dcm": one, "1.2/1.2.1/1.2.1.2.dcm": two, "1.2/1.2.1/1.2.1.4.dcm": again,
-		"1.2/1.2.1/1.2.1.1" + suffix: other, "1.3/1.3.1/" + FileName(odd.uid) + ".dcm": odd,
+		"1.3/1.3.1/" + FileName(odd.uid) + ".dcm": odd,
 	}
 	if err := b.fs.RemoveAll("b"); err != nil { // a whole node is lost
 		t.Fatal(err)
 	}
 	r := b.rescue("a", "c")
 	compareFiles(t, written(t, b.fs, "out"), want)
+	compareFiles(t, written(t, b.fs, "apart"), map[string]version{"versions/1.2/1.2.1/1.2.1.1" + suffix: other})
 	bytesOfAll := int64(len(one.data) + len(two.data) + len(again.data) + len(other.data) + len(odd.data))
 	expect := Report{
 		Ring: b.head.Ring, Applied: 41, Made: b.head.Made, Packs: 3, Instances: 5, Bytes: bytesOfAll, Further: 1, Deleted: 2,
@@ -754,8 +755,8 @@ func TestRescueOfCorrectedInstances(t *testing.T) {
 		}
 	}
 	files := written(t, b.fs, "out")
-	if len(files) != 4 { // with the report
-		t.Errorf("%d files were written, want one for each version: %v", len(files)-1, slices.Sorted(maps.Keys(files)))
+	if len(files) != 3 || len(written(t, b.fs, "apart")) != 1 { // with the report
+		t.Errorf("%d files were written, want one for each served version, and the other one apart: %v", len(files)-1, slices.Sorted(maps.Keys(files)))
 	}
 	for name, want := range map[string]string{"1.9/1.2.1/1.2.1.1.dcm": "WRONG", "1.9/1.2.1/1.2.1.2.dcm": "SECOND"} {
 		file := files[name]

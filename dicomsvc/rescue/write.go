@@ -51,12 +51,10 @@ func (d *digesting) Write(p []byte) (int, error) {
 
 const writeBufBytes = 256 << 10
 
-// write makes a file below Out that is there whole or not at all.
+// write makes a file that is there whole or not at all.
 func (r *run) write(name string, fill func(io.Writer) error) error {
-	fs := r.cfg.FS
-	path := fs.PathJoin(r.cfg.Out, name)
-	part := path + ".part"
-	if err := fs.MkdirAll(fs.PathDir(path), 0o700); err != nil {
+	fs, part := r.cfg.FS, name+".part"
+	if err := fs.MkdirAll(fs.PathDir(name), 0o700); err != nil {
 		return &writeError{name, err}
 	}
 	f, err := fs.Create(part, vfs.WriteCategoryUnspecified)
@@ -70,7 +68,7 @@ func (r *run) write(name string, fill func(io.Writer) error) error {
 	}
 	err = errors.Join(w.Flush(), f.Sync(), f.Close())
 	if err == nil {
-		err = fs.Rename(part, path)
+		err = fs.Rename(part, name)
 	}
 	if err != nil {
 		return &writeError{name, err}
@@ -104,7 +102,8 @@ func (r *run) file(ctx context.Context, at origin, in *erasure.ManifestInstance,
 		err = r.give(ctx, at, in, out)
 	}
 	if r.cfg.Store == nil || errors.Is(err, ErrWithheld) {
-		if done.there, err = r.save(in, out); err == nil && out.rejected == 0 {
+		var isShown bool
+		if done.there, isShown, err = r.save(ctx, in, out); err == nil && isShown {
 			r.countPatient(out)
 		}
 		if err == nil && r.cfg.Store != nil {
@@ -118,41 +117,54 @@ func (r *run) file(ctx context.Context, at origin, in *erasure.ManifestInstance,
 	return done, err
 }
 
-// save writes a Part 10 file, unless it is there.
-func (r *run) save(in *erasure.ManifestInstance, out leaving) (there bool, _ error) {
+// save writes a Part 10 file, unless it is there. isShown is false if the ring did not show the
+// instance, which then is not in Config.Out.
+func (r *run) save(ctx context.Context, in *erasure.ManifestInstance, out leaving) (there, isShown bool, err error) {
 	meta := dicom.AppendMeta(nil, in.SOPClassUID, out.uid, in.TransferSyntaxUID, dul.ImplementationClassUID, dul.ImplementationVersion, "")
 	fs, skip := r.cfg.FS, int64(len(meta))
 	// A file keeps its name when it gets its issuer.
 	bare := cmp.Or(out.bare, &out)
 	base := fs.PathJoin(FileName(out.study), FileName(out.series), FileName(out.uid))
 	name, beside := base+".dcm", fmt.Sprintf("%s-%x.dcm", base, bare.digest[:8])
-	if out.rejected != 0 {
-		folder := fs.PathJoin(RejectedDir, reasonWords[out.rejected])
-		if err := cmp.Or(r.moveApart(name, folder), r.moveApart(beside, folder)); err != nil {
-			return false, err
+	isOwn := func(path string) bool { return r.holds(path, skip, out) || r.holds(path, skip, *bare) }
+	isTaken := func(path string) bool { return exists(fs, path) && !isOwn(path) }
+	folder, path := reasonWords[out.rejected], fs.PathJoin(r.cfg.Out, name)
+	isServed, isKnown := r.served(ctx, in, out.uid)
+	switch {
+	case out.rejected != 0:
+		err = r.setApart(name, fs.PathJoin(folder, name))
+		if path = fs.PathJoin(r.cfg.Rejected, folder, name); r.cfg.Rejected != "" && isTaken(path) {
+			path = fs.PathJoin(r.cfg.Rejected, folder, beside)
 		}
-		name, beside = fs.PathJoin(folder, name), fs.PathJoin(folder, beside)
+	case isKnown && !isServed && isOwn(path):
+		err = r.setApart(name, fs.PathJoin(versionsDir, beside))
+		fallthrough
+	case isKnown && !isServed, !isKnown && isTaken(path):
+		folder, path = versionsDir, fs.PathJoin(r.cfg.Rejected, versionsDir, beside)
+	case isTaken(path): // by an earlier rescue, with another version or other corrections
+		err = r.setApart(name, fs.PathJoin(versionsDir, fmt.Sprintf("%s-before-%x.dcm", base, bare.digest[:8])))
 	}
-	decided, other := r.table.amended.names[out.uid]
-	further := other && decided != in.Version || exists(fs, fs.PathJoin(r.cfg.Out, name)) && !r.holds(name, skip, out) && !r.holds(name, skip, *bare)
-	if further {
-		name = beside
-	} else if stale := fs.PathJoin(r.cfg.Out, beside); out.bare != nil && exists(fs, stale) { // of a run without WithIssuer
-		if err := fs.Remove(stale); err != nil {
-			return false, &writeError{beside, err}
-		}
+	if err == nil { // release 1.0.0 wrote a further version beside the first
+		err = r.setApart(beside, fs.PathJoin(cmp.Or(folder, versionsDir), beside))
 	}
-	if r.holds(name, skip, out) {
-		return true, nil
+	if err != nil {
+		return false, false, err
 	}
-	if further {
+	if folder == versionsDir {
 		r.report.Further++
 	}
-	return false, r.write(name, func(w io.Writer) error {
+	if isShown = folder == ""; !isShown && r.cfg.Rejected == "" {
+		r.report.NotWritten++
+		return false, false, nil
+	}
+	if r.holds(path, skip, out) {
+		return true, isShown, nil
+	}
+	return false, isShown, r.write(path, func(w io.Writer) error {
 		if _, err := w.Write(meta); err != nil {
-			return &writeError{name, err}
+			return &writeError{path, err}
 		}
-		return out.compared(w, name)
+		return out.compared(w, path)
 	})
 }
 
@@ -170,7 +182,7 @@ func (l *leaving) compared(w io.Writer, name string) error {
 
 // holds reports whether the file is there and has the data set behind skip bytes.
 func (r *run) holds(name string, skip int64, out leaving) bool {
-	f, err := r.cfg.FS.Open(r.cfg.FS.PathJoin(r.cfg.Out, name))
+	f, err := r.cfg.FS.Open(name)
 	if err != nil {
 		return false
 	}

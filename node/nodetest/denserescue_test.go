@@ -34,7 +34,7 @@ func (s *scenario) rescueFromTheCopy(key string, cfg rescue.Config) (*rescue.Rep
 	left, faults := node.OpenBackupRemains(ctx, config.Env{FS: out}, key, "/scratch", nil, cfg.Copies)
 	s.ring.must(errors.Join(faults...))
 	defer left.Close()
-	if cfg.FS, cfg.Out = out, "/out"; cfg.Table == nil {
+	if cfg.FS, cfg.Out, cfg.Rejected = out, "/out", "/rejected"; cfg.Table == nil {
 		var table bytes.Buffer
 		s.ring.must(left.WriteKeyTable(ctx, &table))
 		cfg.Table = &table

@@ -89,11 +89,13 @@ func describeImage(uid, study string, patient catalog.PatientKey) string {
 
 // rescued describes the files of the ordinary studies as another archive reads them.
 func (w *wreck) rescued(out vfs.FS) (shown []string, apart int) {
+	for _, err := range backup.Folder(out, "/").List(w.Context(), "rejected/") {
+		w.ring.must(err)
+		apart++
+	}
 	for o, err := range backup.Folder(out, "/").List(w.Context(), "out/") {
 		w.ring.must(err)
-		if strings.HasPrefix(o.Name, "out/rejected/") {
-			apart++
-		} else if strings.HasSuffix(o.Name, ".dcm") {
+		if strings.HasSuffix(o.Name, ".dcm") {
 			f := sure(out.Open("/" + o.Name))
 			_, syntax, body, err := dicom.ReadPart10(f)
 			w.ring.must(err)
