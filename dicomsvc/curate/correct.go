@@ -64,6 +64,9 @@ func (s *Service) ApplyCorrection(ctx context.Context, p catalog.Principal, d De
 	} else {
 		err = mover{s}.decide(ctx, &c, &d)
 	}
+	if err == nil {
+		err = askAboutReferrers(ctx, &s.cfg, effect)
+	}
 	if err != nil {
 		return nil, effect, err
 	}
@@ -105,7 +108,7 @@ func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, 
 		effect.Consequences, err = s.consequences(ctx, d, effect)
 	}
 	if err == nil {
-		err = warnOfReferrers(ctx, &s.cfg, who, d, &effect)
+		err = findReferrers(ctx, &s.cfg, who, d, &effect)
 	}
 	if err == nil {
 		err = s.countUncopied(ctx, who, d.Kind, &effect)

@@ -52,6 +52,8 @@ type CorrectionEffect struct {
 	Studies int `json:"studies"`
 	// Consequences lists what else the correction touches.
 	Consequences *Consequences `json:"consequences,omitempty"`
+
+	referrers []referrer // they become questions once the correction is made
 }
 
 // PreviewCorrection checks a correction as Correct does and changes nothing. Its errors are

@@ -8,91 +8,138 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/raft/catalog"
 )
 
-// referringModalities are those of reports, key images, presentation states and outlines.
-var referringModalities = []string{"SR", "KO", "PR", "SEG", "RTSTRUCT"}
+// This file finds the series that refer to moved images and stay behind. Such a series may describe
+// another person than its patient, so it becomes a question, and links and discs leave it out.
 
-// A referrerSearch finds the series that refer to the images of one move, and stay behind.
-type referrerSearch struct {
-	cfg   *Config
-	move  *Decision
-	moved map[string]bool // by SOP Instance UID
-	reads int
+// A finding says whether a series refers to moved images. The greatest one counts.
+type finding uint8
+
+const (
+	refersToNone finding = iota
+	unchecked
+	refersToMoved
+)
+
+// A referrer is a series of identity.ReferringModalities.
+type referrer struct {
+	patient                       catalog.PatientKey
+	study, series, modality, name string
 }
 
-// warnOfReferrers adds a warning to e for each such series. It searches the study that the images
-// leave, and the other studies of its patient that who may curate.
-func warnOfReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d *Decision, e *CorrectionEffect) error {
+// A referrerSearch reads the references of some series, within the limits of one search.
+type referrerSearch struct {
+	cfg *Config
+	// judgeImage returns the finding for a reference from an instance to a SOP Instance UID.
+	judgeImage func(ctx context.Context, from *retrieve.Instance, uid string) finding
+	reads      int
+}
+
+// findReferrers notes in e the series that refer to the images of a move. It searches the study that
+// the images leave, and the other studies of its patient. Its warnings name only those that who may curate.
+func findReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d *Decision, e *CorrectionEffect) error {
 	if d.Kind != catalog.MoveSeries && d.Kind != catalog.MoveStudy || e.Studies == 0 {
 		return nil
 	}
-	r := &referrerSearch{cfg: cfg, move: d, moved: map[string]bool{}}
-	candidates, err := r.candidates(ctx, who, catalog.PatientKey{ID: e.Patient.ID, Issuer: e.Patient.Issuer})
+	moved := map[string]finding{}
+	r := &referrerSearch{cfg: cfg, judgeImage: func(_ context.Context, _ *retrieve.Instance, uid string) finding { return moved[uid] }}
+	patient := catalog.PatientKey{ID: e.Patient.ID, Issuer: e.Patient.Issuer}
+	candidates, err := r.candidates(ctx, d, patient)
 	if len(candidates) == 0 || err != nil {
 		return err
 	}
-	err = r.each(ctx, d.Study, d.Series, func(in *retrieve.Instance) bool {
-		r.moved[in.SOPInstanceUID] = d.Instance == "" || d.Instance == in.SOPInstanceUID
-		return true
-	})
-	if err != nil {
-		return err
+	for _, study := range append([]string{d.Study}, d.others...) {
+		err := r.each(ctx, study, d.Series, func(in *retrieve.Instance) bool {
+			if d.Instance == "" || d.Instance == in.SOPInstanceUID {
+				moved[in.SOPInstanceUID] = refersToMoved
+			}
+			return true
+		})
+		if err != nil {
+			return err
+		}
 	}
+	staysTheirs := patient.ID != "" && e.To != nil && patient == catalog.PatientKey{ID: e.To.ID, Issuer: e.To.Issuer}
+	reach := cfg.Finder.Reach(who, access.Curate)
 	reading, cancel := context.WithTimeout(ctx, referrersTimeout)
 	defer cancel()
-	for _, m := range candidates {
-		if finding := r.judge(reading, m); finding != "" {
-			e.Consequences.Warnings = append(e.Consequences.Warnings, r.warning(m, finding))
+	for _, c := range candidates {
+		found := r.judge(reading, c)
+		if found == refersToNone {
+			continue
+		}
+		if !staysTheirs {
+			e.referrers = append(e.referrers, c)
+		}
+		if covered, err := reach.Covers(ctx, c.study); err != nil {
+			return err
+		} else if covered {
+			e.Consequences.Warnings = append(e.Consequences.Warnings, c.warning(d, found, staysTheirs))
 		}
 	}
 	return ctx.Err()
 }
 
-// candidates returns the series of referringModalities, first those of the study that is left.
-func (r *referrerSearch) candidates(ctx context.Context, who catalog.Principal, patient catalog.PatientKey) (list []*catalog.Match, err error) {
-	studies, err := r.otherStudies(ctx, who, patient)
-	if err != nil {
-		return nil, err
+// askAboutReferrers raises the questions of a move that has been made.
+func askAboutReferrers(ctx context.Context, cfg *Config, e CorrectionEffect) error {
+	if cfg.Identities == nil {
+		return nil
 	}
-	if r.move.Series != "" { // a whole study takes its own series along
-		studies = slices.Insert(studies, 0, r.move.Study)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveCopyTimeout) // the caller may have left
+	defer cancel()
+	for _, c := range e.referrers {
+		if err := cfg.Identities.AskAboutReferrer(ctx, c.patient, c.study, c.series, true); err != nil {
+			return fmt.Errorf("the move is made, but links may still show the series %s, which refers to its images; move or reject it: %w", c.series, err)
+		}
 	}
-	for _, study := range studies {
-		q := &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{
-			{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}},
-		}}
-		for m, err := range r.cfg.Catalog.Search(ctx, r.cfg.Ring.AsSystem(), q) {
-			if err != nil {
-				return nil, decisionError(err)
-			}
-			modality := m.Attributes.String(dicom.Modality)
-			if m.SeriesInstanceUID != r.move.Series && slices.Contains(referringModalities, modality) {
-				list = append(list, m)
+	return nil
+}
+
+// candidates returns the series that stay with the patient, first those of the study that is left.
+func (r *referrerSearch) candidates(ctx context.Context, move *Decision, patient catalog.PatientKey) (list []referrer, err error) {
+	var studies []string
+	if move.Series != "" { // a whole study takes its own series along
+		studies = []string{move.Study}
+	}
+	if patient.ID != "" { // studies without an ID belong to different people
+		all, err := r.cfg.Catalog.PatientStudies(ctx, patient)
+		if err != nil {
+			return nil, err
+		}
+		for _, study := range all {
+			if uid := study.StudyInstanceUID; uid != move.Study && uid != move.ToUID && !slices.Contains(move.others, uid) {
+				studies = append(studies, uid)
 			}
 		}
+	}
+	for _, study := range studies {
+		more, err := r.referrersIn(ctx, study)
+		if err != nil {
+			return nil, decisionError(err)
+		}
+		list = append(list, slices.DeleteFunc(more, func(c referrer) bool { return c.series == move.Series })...)
 	}
 	return list, nil
 }
 
-func (r *referrerSearch) otherStudies(ctx context.Context, who catalog.Principal, patient catalog.PatientKey) (list []string, err error) {
-	if patient.ID == "" { // such studies belong to different people
-		return nil, nil
-	}
-	all, err := r.cfg.Catalog.PatientStudies(ctx, patient)
-	reach := r.cfg.Finder.Reach(who, access.Curate)
-	for _, study := range all {
-		uid := study.StudyInstanceUID
-		if covered, err := reach.Covers(ctx, uid); err != nil {
+func (r *referrerSearch) referrersIn(ctx context.Context, study string) (list []referrer, _ error) {
+	q := &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{
+		{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}},
+	}}
+	for m, err := range r.cfg.Catalog.Search(ctx, r.cfg.Ring.AsSystem(), q) {
+		if err != nil {
 			return nil, err
-		} else if covered && uid != r.move.Study && uid != r.move.ToUID {
-			list = append(list, uid)
+		}
+		if modality := m.Attributes.String(dicom.Modality); slices.Contains(identity.ReferringModalities, modality) {
+			list = append(list, referrer{m.PatientKey, study, m.SeriesInstanceUID, modality, m.Attributes.String(dicom.SeriesDescription)})
 		}
 	}
-	return list, err
+	return list, nil
 }
 
 func (r *referrerSearch) each(ctx context.Context, study, series string, visit func(*retrieve.Instance) bool) error {
@@ -104,42 +151,122 @@ func (r *referrerSearch) each(ctx context.Context, study, series string, visit f
 	return err
 }
 
-// judge says how a series relates to the moved images, or returns "" if it refers to none. An
-// unreadable report gives no error, because it must not keep images with the wrong patient.
-func (r *referrerSearch) judge(ctx context.Context, m *catalog.Match) string {
-	var refers, unread bool
-	err := r.each(ctx, m.StudyInstanceUID, m.SeriesInstanceUID, func(in *retrieve.Instance) bool {
+// judge returns the finding for a series. An unreadable report gives no error, because it must not
+// keep images with the wrong patient.
+func (r *referrerSearch) judge(ctx context.Context, c referrer) (found finding) {
+	err := r.each(ctx, c.study, c.series, func(in *retrieve.Instance) bool {
 		if r.reads++; r.reads > referrersReadMax {
-			unread = true
+			found = unchecked
 			return false
 		}
 		header, err := r.cfg.Source.Header(ctx, in, dicom.Limits{})
-		refers, unread = err == nil && r.refers(header), err != nil
-		return !refers && !unread
+		if err != nil {
+			found = unchecked
+			return false
+		}
+		found = max(found, r.judgeSet(ctx, in, header))
+		return found != refersToMoved
 	})
-	switch {
-	case refers:
-		return "refers to images of this move"
-	case unread || err != nil:
-		return "could not be checked for references to images of this move"
+	if err != nil {
+		return max(found, unchecked)
 	}
-	return ""
+	return found
 }
 
-// refers searches set, whose depth the parser has limited.
-func (r *referrerSearch) refers(set *dicom.Dataset) bool {
-	return r.moved[set.String(dicom.ReferencedSOPInstanceUID)] ||
-		slices.ContainsFunc(set.Elements, func(el dicom.Element) bool {
-			return slices.ContainsFunc(el.Items, r.refers)
-		})
+// judgeSet searches set, whose depth the parser has limited.
+func (r *referrerSearch) judgeSet(ctx context.Context, in *retrieve.Instance, set *dicom.Dataset) (found finding) {
+	if uid := set.String(dicom.ReferencedSOPInstanceUID); uid != "" {
+		found = r.judgeImage(ctx, in, uid)
+	}
+	for _, el := range set.Elements {
+		if slices.Contains(otherReferences, el.Tag) {
+			continue
+		}
+		for _, item := range el.Items {
+			found = max(found, r.judgeSet(ctx, in, item))
+		}
+	}
+	return found
 }
 
-func (r *referrerSearch) warning(m *catalog.Match, finding string) string {
-	place := "its study"
-	if m.StudyInstanceUID != r.move.Study {
-		place = "the patient's study " + m.StudyInstanceUID
+// otherReferences name studies, steps, earlier reports and former values, and no image.
+var otherReferences = []dicom.Tag{
+	dicom.ReferencedStudySequence, dicom.ReferencedPerformedProcedureStepSequence, dicom.ReferencedPatientSequence,
+	dicom.PredecessorDocumentsSequence, dicom.OriginalAttributesSequence,
+}
+
+func (c referrer) warning(move *Decision, found finding, staysTheirs bool) string {
+	relation, place, next := "refers to", "its study", "Open it, and move or reject it if it is wrong there."
+	if found == unchecked {
+		relation = "could not be checked for references to"
 	}
-	name := cmp.Or(m.Attributes.String(dicom.SeriesDescription), "unnamed")
-	return fmt.Sprintf("The %s series %q (%s) %s. It stays in %s. Open it, and move or reject it if it is wrong there.",
-		m.Attributes.String(dicom.Modality), name, m.SeriesInstanceUID, finding, place)
+	if c.study != move.Study {
+		place = "the patient's study " + c.study
+	}
+	if !staysTheirs {
+		next = "Links and discs leave it out until its question in quality control is answered."
+	}
+	return fmt.Sprintf("The %s series %q (%s) %s images of this move. It stays in %s. %s",
+		c.modality, cmp.Or(c.name, "unnamed"), c.series, relation, place, next)
+}
+
+// Referrers keeps the questions about such series true after a move. The Service needs Identities.
+// Its methods check no permission.
+type Referrers struct{ Service *Service }
+
+// search returns a search for references to images that are another patient's now.
+func (rs Referrers) search() *referrerSearch {
+	cfg := &rs.Service.cfg
+	return &referrerSearch{cfg: cfg, judgeImage: func(ctx context.Context, from *retrieve.Instance, uid string) finding {
+		image, err := cfg.Catalog.ServedAs(ctx, uid)
+		own := from.Whose()
+		switch {
+		case err != nil: // the image may have been moved, and then deleted
+			return unchecked
+		case image.Whose.Patient == own.Patient && (own.Patient.ID != "" || image.StudyInstanceUID == from.ShownIn()):
+			return refersToNone
+		case image.Amendment != nil || own.Refiled:
+			return refersToMoved
+		}
+		return unchecked
+	}}
+}
+
+// Review asks about the series of a study that refer to images which a move has made another
+// patient's. It finds those that arrive after the move, or that an undo brings back.
+func (rs Referrers) Review(ctx context.Context, study string) error {
+	if study == "" {
+		return nil
+	}
+	r := rs.search()
+	made, err := catalog.CorrectionsNaming(ctx, r.cfg.Catalog.Reader, catalog.PatientKey{}, study)
+	isMove := func(c *catalog.CorrectionRecord) bool {
+		return c.Kind == catalog.MoveSeries || c.Kind == catalog.MoveStudy
+	}
+	if !slices.ContainsFunc(made, isMove) || err != nil {
+		return err
+	}
+	list, err := r.referrersIn(ctx, study)
+	reading, cancel := context.WithTimeout(ctx, referrersTimeout)
+	defer cancel()
+	for _, c := range list {
+		if r.judge(reading, c) == refersToMoved {
+			err = cmp.Or(err, r.cfg.Identities.AskAboutReferrer(ctx, c.patient, c.study, c.series, false))
+		}
+	}
+	return err
+}
+
+// StillAsks reports whether an open question is about a series that may refer to another patient's images.
+func (rs Referrers) StillAsks(ctx context.Context, open identity.Doubt) (bool, error) {
+	if open.Study == "" {
+		return false, nil
+	}
+	r := rs.search()
+	list, err := r.referrersIn(ctx, open.Study)
+	reading, cancel := context.WithTimeout(ctx, referrersTimeout)
+	defer cancel()
+	return slices.ContainsFunc(list, func(c referrer) bool {
+		return r.cfg.Identities.ReferrerID(c.series) == open.ID && r.judge(reading, c) != refersToNone
+	}), err
 }

@@ -155,7 +155,7 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 		return err
 	}
 	named(name)
-	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, Content: cmp.Or(content, access.ContentFinal)}
+	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, ForPatient: true, Content: cmp.Or(content, access.ContentFinal)}
 	verdicts, sharesID := map[string]verdict.Verdict{}, map[string]bool{}
 	for _, uid := range r.Studies {
 		v := verdict.Verdict{LeftOut: 1}

@@ -238,8 +238,10 @@ func (s *Service) UseReports(r Reports) { s.reports.Store(&r) }
 
 // QuestionedSeries is Questioned for the reports of a study. It returns the UIDs of their series.
 func (s *Service) QuestionedSeries(ctx context.Context, r *catalog.Reader, study string) ([]string, error) {
-	if reports := s.reports.Load(); reports != nil {
-		return (*reports)(ctx, r, study)
+	open, err := s.openReferrers(ctx, r, study)
+	if reports := s.reports.Load(); reports != nil && err == nil {
+		moved, err := (*reports)(ctx, r, study)
+		return append(open, moved...), err
 	}
-	return nil, nil
+	return open, err
 }

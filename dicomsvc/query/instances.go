@@ -28,6 +28,8 @@ type Selection struct {
 	Confirmed bool
 	// Content leaves out the series that it does not include.
 	Content access.Content `json:",omitempty"`
+	// ForPatient leaves out the reports that may be about another patient, as a link does.
+	ForPatient bool `json:",omitempty"`
 	// Filter, if set, says which of the named instances Instances, Offers, Arrivals and Headers
 	// yield. The audit log does not count the others.
 	Filter func(*retrieve.Instance) bool `json:"-"`

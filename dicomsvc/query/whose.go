@@ -128,7 +128,7 @@ type handover struct {
 }
 
 func (f *Finder) handover(c *access.Call, sel Selection) *handover {
-	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed, sieve: sieve{content: sel.Content}}
+	h := &handover{finder: f, call: c, view: f.scopeOf(c.Who, access.Retrieve), original: sel.Original, confirmed: sel.Confirmed, sieve: sieve{content: sel.Content, certain: sel.ForPatient}}
 	if sel.Original {
 		h.curated = f.scopeOf(c.Who, access.Curate)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/display"
 	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
@@ -64,6 +65,7 @@ func New(cfg Config) *Services {
 	oru := reports.New(reports.Config{
 		Ring: a.Ring(), Catalog: cfg.Catalog, Identity: a.Identities(), Put: a.Put, AwaitStudy: a.Backlog().AwaitStudy,
 		Query: a.Queries(), Retrieve: a.Retrieval(), Workflow: a.Workflow(), Backlog: a.Backlog(), Now: env.Now, Log: env.Log,
+		Referrers: curate.Referrers{Service: a.Curation()},
 	})
 	s.inbox.Handle(oru, "ORU", "MDM")
 	s.loops = append(s.loops, oru.Run)

@@ -16,7 +16,6 @@ import (
 const (
 	doubtStranger identity.Kind = "report-of-stranger"
 	doubtIssuer   identity.Kind = "other-issuer"
-	doubtMoved    identity.Kind = "moved-report"
 )
 
 // A location is what the catalog knows about the address of a report.

@@ -159,7 +159,7 @@ func (s *Service) eachMoved(ctx context.Context, r *catalog.Reader, uid string, 
 		}
 		if moved && err == nil {
 			err = visit(v, identity.Doubt{
-				Kind: doubtMoved, Message: v.message, Study: uid, Patients: []catalog.PatientKey{e.served.PatientKey},
+				Kind: identity.MovedReport, Message: v.message, Study: uid, Patients: []catalog.PatientKey{e.served.PatientKey},
 				Why: "The study " + uid + " has a report that was filed under another patient. " +
 					"Read the report, and reject its series if it names or describes that patient.",
 			})
@@ -217,9 +217,12 @@ func (s *Service) questionMoved(ctx context.Context, uid string) error {
 
 // endMootQuestions removes the open questions that no study of their patient raises any more.
 func (s *Service) endMootQuestions(ctx context.Context) error {
-	return s.cfg.Identity.Retract(ctx, doubtMoved, func(open identity.Doubt) (bool, error) {
+	return s.cfg.Identity.Retract(ctx, identity.MovedReport, func(open identity.Doubt) (bool, error) {
+		if asks, err := s.cfg.Referrers.StillAsks(ctx, open); asks || err != nil {
+			return false, err
+		}
 		if len(open.Patients) == 0 || open.Patients[0].ID == "" {
-			return false, nil
+			return open.Message == "", nil // only a question about a device's series has no message
 		}
 		moot := true
 		studies, err := s.reader().PatientStudies(ctx, open.Patients[0])

@@ -148,6 +148,11 @@ func (f *filer) followChanges(ctx context.Context) (err error) {
 					}
 				}
 			}
+			for study := range studies {
+				if err := f.cfg.Referrers.Review(ctx, study); err != nil && !status.IsNotFound(err) {
+					return err
+				}
+			}
 			if f.anyWaits(ctx) {
 				for study := range studies {
 					if err := f.markReportsOf(ctx, study); err != nil {

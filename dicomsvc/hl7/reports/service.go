@@ -16,6 +16,7 @@ import (
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/hl7/inbox"
@@ -43,6 +44,8 @@ type Config struct {
 	Retrieve *retrieve.Service
 	// Workflow knows for which study an accession number was ordered. It may be nil.
 	Workflow *workflow.Service
+	// Referrers asks about the reports of devices after a move. Only Run needs it.
+	Referrers curate.Referrers
 	// Backlog lets the service file reports without a quorum. It may be nil.
 	Backlog *backlog.Queue
 }

@@ -95,7 +95,7 @@ func (s *Service) Preview(ctx context.Context, p catalog.Principal, q Request) (
 
 func (s *Service) addSeries(ctx context.Context, p catalog.Principal, out *Preview, t *Task, study string) error {
 	queries := s.cfg.Archive.Queries()
-	withheld, err1 := query.Withheld(ctx, queries, study, t.content(), t.Action == Share)
+	withheld, err1 := query.Withheld(ctx, queries, study, t.content(), t.Action == Share || t.Disc)
 	replaced, _ := query.Withheld(ctx, queries, study, access.ContentCurrent, false) // err1 has its error if reports leave
 	notes, err2 := query.Withheld(ctx, queries, study, access.ContentImages, false)
 	if err := errors.Join(err1, err2); err != nil {

@@ -26,7 +26,7 @@ const doubtTitles = {
   "other-patient": "A message about another patient's study or order",
   "report-of-stranger": "A report with another name and birth date than its study",
   "other-issuer": "A report with the accession number of another hospital",
-  "moved-report": "A report in a study that went to another patient",
+  "moved-report": "A report that may be about another patient",
   "other-person": "A message describes another person",
 };
 
