@@ -177,8 +177,8 @@ func TestDCMTKLinksShowOnlyTheCurrentReportOfADevice(t *testing.T) {
 		if got := get(web + "/series?SeriesInstanceUID=2.25.82"); content == "final" && !strings.Contains(got, `"00201209":{"vr":"IS","Value":[1]`) {
 			t.Errorf("the series counts its draft: %s", got)
 		}
-		if strings.Contains(get(web), "Replaced") {
-			t.Errorf("%s: a device's file is changed", content)
+		if isMarked := strings.Contains(get(web), "Replaced: "); isMarked != (content == "all") {
+			t.Errorf("%s: a file is marked as replaced: %t", content, isMarked)
 		}
 	}
 }

@@ -203,7 +203,6 @@ func (j *job) list(ctx context.Context, in *retrieve.Instance, f file) error {
 		}
 		if replaced {
 			f.header = f.header.Clone()
-			f.header.SetStrings(dicom.SeriesDescription, cmp.Or(f.header.String(dicom.SeriesDescription), "report"))
 			transform.MarkReplaced(f.header)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"iter"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -396,10 +397,11 @@ func (q *request) seriesOf(study string) (list []*series, err error) {
 		}
 		d, s := m.Attributes, byUID[m.SeriesInstanceUID]
 		if s == nil {
-			if replaced == nil && reports.IsReport(m.Attributes) {
+			if replaced == nil && reports.MayBeReplaced(m.Attributes) {
 				if replaced, err = reports.Replaced(q.ctx, cat, q.who, study); err != nil {
 					return nil, err
 				}
+				maps.Copy(replaced, reports.ReplacedByDevices(q.ctx, cat, q.cfg.Archive.Source(), study))
 			}
 			if current := replaced[m.SeriesInstanceUID]; current != "" {
 				d = reports.MarkReplaced(d, study, current)

@@ -135,16 +135,19 @@ type server struct {
 }
 
 func (s *server) instance(ctx context.Context, l catalog.Shown) (in *retrieve.Instance, err error) {
-	if in = s.finder.source.Shown(l, s.original); s.original || !transform.MayBeReport(in.SeriesInstanceUID, in.SOPClassUID) {
+	if in = s.finder.source.Shown(l, s.original); s.original || !transform.MayBeReport(in.SOPClassUID) {
 		return in, nil
 	}
 	if s.study != l.StudyInstanceUID {
-		if s.ranks, err = s.finder.ranksIn(ctx, s.reader, nil, l.StudyInstanceUID); err != nil {
+		if s.ranks, err = s.finder.ranksIn(ctx, s.reader, s.finder.source, l.StudyInstanceUID); err != nil {
+			s.ranks, err = s.finder.ranksIn(ctx, s.reader, nil, l.StudyInstanceUID) // an unreadable report must not hold up the study
+		}
+		if err != nil {
 			return nil, err
 		}
 		s.study = l.StudyInstanceUID
 	}
-	if s.ranks[in.SeriesInstanceUID] == access.ContentAll {
+	if s.ranks[in.SOPInstanceUID] == access.ContentAll {
 		in = retrieve.AsReplaced(s.finder.source, in)
 	}
 	return in, nil

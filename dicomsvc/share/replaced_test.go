@@ -1,17 +1,24 @@
 package share_test
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/share"
 	"osteon/node/nodetest"
+	"osteon/raft/catalog"
 )
 
 func TestAReplacedReportLeavesMarkedOrNotAtAll(t *testing.T) {
@@ -43,6 +50,70 @@ func TestAReplacedReportLeavesMarkedOrNotAtAll(t *testing.T) {
 			exports := export.New(export.Config{Query: a.Queries(), Retrieve: a.Retrieval(), Projects: d.projects, Now: time.Now, IsReplaced: reports.IsReplacedIn(a)})
 			d.must(exports.Write(d.Context(), sender, export.Request{Study: first, Format: export.ZIP, Profile: profile}, &out, nil))
 			check("export", out.String(), 1)
+		}
+	})
+}
+
+func TestStaffGetADevicesReplacedReportWithTheMark(t *testing.T) {
+	const study, follows = "2.25.74", dicom.PredecessorDocumentsSequence
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		a := d.machine.Node().Archive()
+		d.storeCT(study, "ELM")
+		oldest := d.storeReport(study, "2", "ELM", dicom.CurrentRequestedProcedureEvidenceSequence, study+".1.1")
+		d.storeReport(study, "3", "ELM", follows, study+".2.1", dicom.SpecificCharacterSet, "ISO_IR 192", dicom.SeriesDescription, "Befund für Knie")
+		current := d.storeReport(study, "4", "ELM", follows, study+".3.1", dicom.SeriesDescription, "Current")
+		want := []string{"Replaced: report", "Replaced: Befund für Knie", "Current"}
+
+		var got []string
+		marker := reports.Marker{Source: a, Who: sender}
+		for _, level := range []catalog.Level{catalog.LevelSeries, catalog.LevelImage} {
+			got = nil
+			keys := []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}, {Tag: dicom.Modality, VR: dicom.CS, Values: []string{"SR"}}}
+			for m, err := range a.Search(d.Context(), sender, &catalog.Query{Level: level, Keys: keys, Relational: true}) {
+				d.must(err)
+				set, err := marker.Mark(d.Context(), m.Attributes, m.Attributes)
+				d.must(err)
+				got = append(got, set.String(dicom.SeriesDescription))
+				for _, related := range dicom.ItemsOf(set, dicom.RelatedSeriesSequence) {
+					if uid := related.String(dicom.SeriesInstanceUID); uid != study+".4" {
+						d.Errorf("%s names %s as the current version", m.SeriesInstanceUID, uid)
+					}
+				}
+			}
+			if !slices.Equal(got, want) {
+				d.Errorf("a search at the level %v finds %q, want %q", level, got, want)
+			}
+		}
+
+		got = nil
+		for in, err := range a.Instances(d.Context(), sender, query.Selection{StudyInstanceUIDs: []string{study}}) {
+			d.must(err)
+			o, err := a.Open(d.Context(), sender, in)
+			d.must(err)
+			var file bytes.Buffer
+			_, err = o.WriteTo(&file)
+			d.must(errors.Join(err, o.Close()))
+			set, err := dicom.Decode(file.Bytes(), in.TransferSyntaxUID, dicom.Limits{})
+			if d.must(err); set.String(dicom.Modality) == "SR" {
+				got = append(got, set.String(dicom.SeriesDescription))
+			}
+			back, err := a.Put(d.Context(), ingest.PutRequest{Principal: sender, TransferSyntaxUID: in.TransferSyntaxUID, Body: &file})
+			if back.Outcome != ingest.OutcomeIdentical || err != nil {
+				d.Errorf("%s comes back as %v, %v", in.SOPInstanceUID, back.Outcome, err)
+			}
+		}
+		if !slices.Equal(got, want) {
+			d.Errorf("the files say %q, want %q", got, want)
+		}
+
+		b := d.create(share.Request{Studies: []string{study}, Content: "all"})
+		d.open(b, "")
+		b.accept = "text/plain"
+		for path, isReplaced := range map[string]bool{oldest: true, current: false} {
+			if text := d.get(b, path+"/rendered", 200); strings.Contains(text, "Replaced") != isReplaced {
+				d.Errorf("%s reads:\n%s", path, text)
+			}
 		}
 	})
 }

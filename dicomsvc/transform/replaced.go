@@ -1,7 +1,7 @@
 package transform
 
 import (
-	"slices"
+	"cmp"
 	"strings"
 
 	"osteon/dicomsvc/dicom"
@@ -13,11 +13,10 @@ const replacedMark = "Replaced: "
 // titleBytesMax is the length of the VR LO.
 const titleBytesMax = 64
 
-var reportClasses = []string{"1.2.840.10008.5.1.4.1.1.88.11", "1.2.840.10008.5.1.4.1.1.104.1", "1.2.840.10008.5.1.4.1.1.104.2"}
-
-// MayBeReport reports whether a series with this UID and SOP class can be that of a report from HL7.
-func MayBeReport(series, class string) bool {
-	return strings.HasPrefix(series, "2.25.") && slices.Contains(reportClasses, class)
+// MayBeReport reports whether a SOP class is that of a Structured Report, a PDF or a CDA document.
+func MayBeReport(class string) bool {
+	kind := strings.TrimPrefix(class, "1.2.840.10008.5.1.4.1.1.")
+	return strings.HasPrefix(kind, "88.") || kind == "104.1" || kind == "104.2"
 }
 
 // IsMarkedReplaced reports whether MarkReplaced has changed some attributes.
@@ -26,11 +25,11 @@ func IsMarkedReplaced(d *dicom.Dataset) bool {
 }
 
 // MarkReplaced makes the titles of a report say that it is replaced. It changes nothing a second time,
-// and it adds no time. So every ring serves the same bytes.
+// and it adds no time. So every ring serves the same bytes. It adds the titles that a device has left out.
 func MarkReplaced(d *dicom.Dataset) {
 	for _, tag := range []dicom.Tag{dicom.SeriesDescription, dicom.CompletionFlagDescription, dicom.DocumentTitle} {
-		if d.Has(tag) {
-			title := replacedMark + strings.TrimPrefix(d.String(tag), replacedMark)
+		if d.Has(tag) || tag == dicom.SeriesDescription || tag == dicom.CompletionFlagDescription && d.Has(dicom.CompletionFlag) {
+			title := replacedMark + strings.TrimPrefix(cmp.Or(d.String(tag), "report"), replacedMark)
 			d.SetStrings(tag, strings.ToValidUTF8(title[:min(len(title), titleBytesMax)], ""))
 		}
 	}

@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -13,6 +14,22 @@ import (
 
 // Rank says which content includes each series of a study that is not images. It is a query.Ranker.
 func Rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string) (query.Ranks, error) {
+	return rank(ctx, r, source, study, map[string]string{})
+}
+
+// ReplacedByDevices maps each instance that a device has replaced to the series of its current version.
+// It also has each series in which all instances are replaced. It marks nothing if a header cannot be
+// read, because a report must not hold up a search.
+func ReplacedByDevices(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string) map[string]string {
+	successors := map[string]string{}
+	if _, err := rank(ctx, r, source, study, successors); err != nil {
+		return nil
+	}
+	return successors
+}
+
+// rank is Rank. It also fills in successors, as ReplacedByDevices describes them.
+func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string, successors map[string]string) (query.Ranks, error) {
 	all, err := catalog.ClassesOfSeries(ctx, r, study)
 	if err != nil {
 		return nil, err
@@ -40,13 +57,18 @@ func Rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 		}
 	}
 	if source != nil {
-		if err := rankByHeaders(ctx, r, source, notes, ranks); err != nil {
+		if err := rankByHeaders(ctx, r, source, notes, ranks, successors); err != nil {
 			return nil, err
 		}
 	}
 	for _, m := range notes { // a series leaves if one of its instances does
 		if rank, series := ranks[m.SOPInstanceUID], ranks[m.SeriesInstanceUID]; series != "" && !rank.Includes(series) {
 			ranks[m.SeriesInstanceUID] = rank
+		}
+	}
+	for _, m := range notes {
+		if current := successors[m.SOPInstanceUID]; current != "" && ranks[m.SeriesInstanceUID] == access.ContentAll {
+			successors[m.SeriesInstanceUID] = current
 		}
 	}
 	if len(ours) == 0 {
@@ -89,11 +111,12 @@ const (
 
 // rankByHeaders reads what the catalog does not keep of final objects: their Preliminary Flag and their
 // predecessors (PS3.3 §C.17.2). A final object also replaces what its predecessors have replaced.
-func rankByHeaders(ctx context.Context, r *catalog.Reader, source *retrieve.Source, notes []*catalog.Match, ranks query.Ranks) error {
-	titles := map[string]string{}
+func rankByHeaders(ctx context.Context, r *catalog.Reader, source *retrieve.Source, notes []*catalog.Match,
+	ranks query.Ranks, successors map[string]string) error {
+	titles, seriesOf, next := map[string]string{}, map[string]string{}, map[string]string{}
 	var pending []string
 	for _, m := range notes {
-		titles[m.SOPInstanceUID] = codeIn(m.Attributes, dicom.ConceptNameCodeSequence)
+		titles[m.SOPInstanceUID], seriesOf[m.SOPInstanceUID] = codeIn(m.Attributes, dicom.ConceptNameCodeSequence), m.SeriesInstanceUID
 		if ranks[m.SOPInstanceUID] == access.ContentFinal && (len(notes) > 1 || isSigned(m.Attributes)) {
 			pending = append(pending, m.SOPInstanceUID)
 		}
@@ -116,9 +139,15 @@ func rankByHeaders(ctx context.Context, r *catalog.Reader, source *retrieve.Sour
 			title, isHere := titles[former]
 			replaces := purpose == replacedReport || purpose != addendedReport && title == titles[uid]
 			if isHere && replaces && former != uid && ranks[former] != access.ContentAll {
-				ranks[former], pending = access.ContentAll, append(pending, former)
+				ranks[former], next[former], pending = access.ContentAll, uid, append(pending, former)
 			}
 		}
+	}
+	for former, current := range next {
+		for range len(next) { // reports may name each other
+			current = cmp.Or(next[current], current)
+		}
+		successors[former] = seriesOf[current]
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package reports
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/transform"
@@ -159,8 +160,10 @@ func predecessorOf(v Version, earlier []Version) *Version {
 	return nil
 }
 
-// MayHold reports whether a series with this UID and SOP class can be that of a report.
-func MayHold(series, class string) bool { return transform.MayBeReport(series, class) }
+// MayHold reports whether a series with this UID and SOP class can be that of a report from HL7.
+func MayHold(series, class string) bool {
+	return strings.HasPrefix(series, "2.25.") && slices.Contains([]string{basicTextSR, encapsulatedPDF, encapsulatedCDA}, class)
+}
 
 // IsReport reports whether the attributes of a series or an instance are those of a report.
 func IsReport(set *dicom.Dataset) bool { return statusOf(set) != "" }

@@ -117,7 +117,7 @@ func (r *report) digestsOf(ctx context.Context, p pick) (map[[sha256.Size]byte]s
 			return nil, err
 		}
 		digests[digest] = l.Instance.TransferSyntaxUID
-		if transform.MayBeReport(l.Instance.SeriesInstanceUID, l.Instance.SOPClassUID) { // another ring may have replaced it since
+		if transform.MayBeReport(l.Instance.SOPClassUID) { // another ring may have replaced it since
 			if digest, err = ingest.ReplacedDigest(ctx, r.cfg.Source, &l); err != nil {
 				return nil, err
 			}

@@ -180,9 +180,17 @@ export async function fetchStudy(uid, options) {
       description: text(match, "0008103E"),
       size: Number(text(match, "00201209")),
       report: text(match["0008103F"]?.Value?.[0], "00080102") === "99OSTEON",
-      replacedBy: text(match["00081250"]?.Value?.[0], "0020000E"),
+      replacedBy: successorIn(match["00081250"]?.Value?.[0]),
     })).sort(byNumber),
   };
+}
+
+/**
+ * @param {Parameters<typeof text>[0]} related an item of the Related Series Sequence
+ * @returns {string} the series that Osteon names as the current version, or "" for a device's own item
+ */
+function successorIn(related) {
+  return text(related?.["0040A170"]?.Value?.[0], "00080102") === "99OSTEON" ? text(related, "0020000E") : "";
 }
 
 /**

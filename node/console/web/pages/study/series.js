@@ -66,10 +66,10 @@ export function seriesName(series) {
 export function seriesBrowser(all, patient, signal, actions) {
   const images = all.filter((series) => !withoutImages[series.modality]);
   const reports = all.filter((series) => series.report).sort(newestFirst);
-  const replaced = reports.filter((series) => series.replacedBy);
+  const replaced = all.filter((series) => series.replacedBy).sort(newestFirst);
   const others = [
     ...reports.filter((series) => !series.replacedBy),
-    ...all.filter((series) => withoutImages[series.modality] && !series.report),
+    ...all.filter((series) => withoutImages[series.modality] && !series.report && !series.replacedBy),
   ];
   const pane = h("section", { class: "card study-pane", tabindex: -1, "aria-label": t("Chosen series") });
   const tiles = new Map(all.map((series) => [series, tile(series, () => {
