@@ -95,14 +95,16 @@ func (r *run) dicom(ctx context.Context, u upload, result *Result) error {
 	if err != nil {
 		return err
 	}
-	if r.preview {
-		result.Outcome = held.outcome()
-		return r.warnOfTakenUID(ctx, held, patientOf(o.header).ID, result)
-	}
 	filing, err := r.precedentFor(ctx, o.header, held)
 	switch {
 	case err != nil:
 		return fmt.Errorf("compare with the stored study: %w", err)
+	case r.preview && filing != nil && filing.as != nil: // somebody has decided that the study is this person's
+		result.Outcome = held.outcome()
+		return nil
+	case r.preview:
+		result.Outcome = held.outcome()
+		return r.warnOfTakenUID(ctx, held, patientOf(o.header).ID, result)
 	case filing != nil:
 	case r.target != nil:
 		t := r.target.filing(catalog.RuleOf(r.cfg.Catalog), result.traits())

@@ -37,14 +37,16 @@ func testAgain(s site) {
 	}
 	for i := range 3 {
 		files[fmt.Sprint("disc/", i)] = object(s.T, "ct-small.dcm", "21.2", "X21", dicom.SOPInstanceUID, fmt.Sprint("21.2.1.", i),
-			dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientName, "Ölm^Edna", dicom.IssuerOfPatientID, "FAR")
+			dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientName, "Ölund^Maja", dicom.IssuerOfPatientID, "FAR")
 	}
 	dir, toEdna := folder(s.T, files), Config{To: admin.ImportAddress{Patient: "L21"}, SamePerson: true}
 	disc, plain := filepath.Join(dir, "disc"), filepath.Join(dir, "plain")
 	s.run(Config{}, "2 0 0 0 0", filepath.Join(dir, "local"), plain)
 	s.run(toEdna, "2 0 0 0 0", filepath.Join(disc, "0"), filepath.Join(disc, "1")) // it is interrupted
-	if text := printed(s.run(Config{}, "1 2 0 0 0", disc)); !strings.Contains(text, "Local patient: L21  Elm^Edna") {
-		s.Errorf("the result does not name the local patient:\n%s", text)
+	for _, cfg := range []Config{{DryRun: true}, {}} {
+		if text := printed(s.run(cfg, "1 2 0 0 0", disc)); !strings.Contains(text, "Local patient: L21  Elm^Edna") || strings.Contains(text, "Warning") {
+			s.Errorf("the result warns, or does not name the local patient:\n%s", text)
+		}
 	}
 	s.wantSettled("21.2", "L21", 3)
 
