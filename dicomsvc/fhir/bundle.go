@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 )
 
 type bundle struct {
@@ -110,6 +111,9 @@ func (q *request) search(ctx context.Context, k *kind) (any, []resource, error) 
 			e.Search.Mode = "include"
 		}
 		b.Entry = append(b.Entry, e)
+	}
+	for _, r := range (verdict.Verdict{Behind: q.verdict.Behind}).Reasons() { // each study has warned of its own part
+		q.warn(r.Text)
 	}
 	if q.warnings != nil {
 		e := entry{Resource: operationOutcome{"OperationOutcome", q.warnings}}

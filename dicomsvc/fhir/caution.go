@@ -5,10 +5,11 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
-// This file handles the studies whose patient is in question.
+// This file handles the studies whose patient is in question, or that are not whole.
 
 type annotation struct {
 	Text string `json:"text"`
@@ -26,6 +27,22 @@ func (q *request) notesOn(study string) (notes []annotation, err error) {
 	caution, err := q.cautions().Of(q.ctx, study, "")
 	for _, text := range caution.Texts() {
 		notes = append(notes, annotation{text})
+	}
+	return notes, err
+}
+
+// judge adds the verdict on a study to the answer, and returns the notes that say what it lacks.
+// Call it before the study's instances are listed.
+func (q *request) judge(study string) (notes []annotation, _ error) {
+	v, err := q.panel.Judge(q.ctx, study)
+	q.verdict.Add(v)
+	v.Behind = 0
+	for _, r := range v.Reasons() {
+		if r.Code == verdict.CodeUncopied { // FHIR does not ask the old archive for it
+			r.Text = "A migration has not copied this study yet, so series may be left out. Retrieve it over DICOMweb to get them."
+		}
+		notes = append(notes, annotation{r.Text})
+		q.warn("ImagingStudy/" + study + ": " + r.Text)
 	}
 	return notes, err
 }

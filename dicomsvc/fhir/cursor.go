@@ -159,7 +159,7 @@ func (q *request) searchInOrder(asked *catalog.Query, byPatient bool) iter.Seq2[
 			}
 			return more
 		}
-		for m, err := range verdict.Aside(q.cfg.Archive.Queries().Search(q.ctx, q.who, asked)) {
+		for m, err := range verdict.Into(&q.verdict, q.cfg.Archive.Queries().Search(q.ctx, q.who, asked)) {
 			if err != nil {
 				yield(nil, err)
 				return

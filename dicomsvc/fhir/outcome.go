@@ -86,7 +86,7 @@ func (p *problem) outcome() operationOutcome {
 	return operationOutcome{"OperationOutcome", []issue{{"error", p.code, p.text}}}
 }
 
-// warn tells the client why the Bundle may lack matches.
+// warn tells the client why the Bundle may lack something.
 func (q *request) warn(text string) {
 	if w := (issue{"warning", "incomplete", text}); !slices.Contains(q.warnings, w) {
 		q.warnings = append(q.warnings, w)

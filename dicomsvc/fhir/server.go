@@ -21,6 +21,7 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -85,6 +86,9 @@ type request struct {
 	// cautioned caches cautions.
 	cautioned *query.Cautions
 	warnings  []issue
+	// verdict is that of the whole answer, and panel judges its studies.
+	verdict verdict.Verdict
+	panel   *query.Panel
 }
 
 // ServeHTTP answers one request.
@@ -146,7 +150,7 @@ func (s *Server) allowOrigin(h http.Header, r *http.Request, path string) {
 		return
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
-	h.Set("Access-Control-Expose-Headers", "Retry-After, WWW-Authenticate")
+	h.Set("Access-Control-Expose-Headers", "Retry-After, WWW-Authenticate, "+verdict.CodeField+", "+verdict.MissingField)
 	if r.Method == http.MethodOptions {
 		h.Set("Access-Control-Allow-Methods", methodsOf(path))
 		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Cache-Control, Content-Type, Prefer")
@@ -185,6 +189,8 @@ func (s *Server) answer(h http.Header, r *http.Request, path string) (any, error
 		s.cfg.Archive.Guard().Audit(r.Context(), access.Record{Who: q.who, Action: access.SignIn, Operation: "FHIR"}, problemOf(err))
 		return nil, err
 	}
+	q.verdict, q.panel = s.cfg.Archive.Ring().Standing(), query.NewPanel(s.cfg.Archive.Queries())
+	defer func() { q.verdict.Mark(h) }()
 	name, id, _ := strings.Cut(path, "/")
 	if patient, inner, _ := strings.Cut(id, "/"); name == "Patient" && slices.Contains(ofPatients, inner) {
 		q.params.Add("patient", patient) // a search in the patient's compartment

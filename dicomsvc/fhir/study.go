@@ -333,6 +333,10 @@ func (q *request) subjectOf(m *catalog.Match) reference {
 }
 
 func (q *request) buildStudy(m *catalog.Match) (resource, error) {
+	lacks, err := q.judge(m.StudyInstanceUID)
+	if err != nil {
+		return resource{}, err
+	}
 	updated, err := q.studyUpdated(m)
 	if err != nil {
 		return resource{}, err
@@ -355,7 +359,7 @@ func (q *request) buildStudy(m *catalog.Match) (resource, error) {
 	if body.Note, err = q.notesOn(m.StudyInstanceUID); err != nil {
 		return resource{}, err
 	}
-	body.NumberOfSeries = len(body.Series)
+	body.Note, body.NumberOfSeries = append(body.Note, lacks...), len(body.Series)
 	for _, s := range body.Series {
 		body.NumberOfInstances += s.NumberOfInstances
 	}

@@ -44,14 +44,23 @@ func (s *Service) Judge(ctx context.Context, study string) (verdict.Verdict, err
 	studies := []string{study}
 	found, err := s.judge(ctx, nil, studies, s.hear(ctx, studies))
 	v.Add(found)
-	if e := s.finder.elsewhere.Load(); e != nil && err == nil {
-		if v.Uncopied, err = (*e).Any(ctx); v.Uncopied && err == nil {
-			var absent *catalog.Match
-			absent, err = absentStudy(ctx, *e, s.cfg.Catalog.Reader, study)
-			v.Uncopied = absent != nil
-		}
+	if err == nil {
+		v.Uncopied, err = s.isUncopied(ctx, study)
 	}
 	return v, err
+}
+
+// isUncopied reports whether a migration still awaits a study.
+func (s *Service) isUncopied(ctx context.Context, study string) (bool, error) {
+	e := s.finder.elsewhere.Load()
+	if e == nil {
+		return false, nil
+	}
+	if isAny, err := (*e).Any(ctx); !isAny || err != nil {
+		return false, err
+	}
+	absent, err := absentStudy(ctx, *e, s.cfg.Catalog.Reader, study)
+	return absent != nil, err
 }
 
 // judge returns the verdict on some studies, about which the other nodes were asked. A study

@@ -47,6 +47,9 @@ func (m migrating) sync(search string, afterPage func(uid string)) (uids []strin
 		total, highest = bundle.Total, max(highest, bundle.Total)
 		earlier := len(uids)
 		for _, entry := range bundle.Entry {
+			if entry.Resource.ID == "" { // the warning about uncopied studies
+				continue
+			}
 			if slices.Contains(uids[earlier:], entry.Resource.ID) {
 				m.Errorf("%s: one page has %s twice", search, entry.Resource.ID)
 			}
