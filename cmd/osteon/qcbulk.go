@@ -70,7 +70,9 @@ func (c qcListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) er
 			fmt.Fprintln(w, "No open question matches.")
 			return
 		}
-		printQuestions(w, page.Questions)
+		if printQuestions(w, page.Questions); isPlain {
+			printOldCopies(ctx, w, client)
+		}
 		if page.Next != "" && page.Total > len(page.Questions) {
 			fmt.Fprintf(w, "These are the first %d of %d, without likely duplicates. Add a filter, or --limit 0 for all.\n", len(page.Questions), page.Total)
 		} else if page.Next != "" {

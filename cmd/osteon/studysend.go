@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/access"
@@ -70,4 +71,13 @@ func outcomeOfSends(entries []dispatch.Entry) error {
 		return fmt.Errorf("%w: %s held back", term.ErrPartly, term.NumberOf(held, "object was", "objects were"))
 	}
 	return nil
+}
+
+// printOldCopies adds the questions that lie in the outgoing queue to those of quality control.
+func printOldCopies(ctx context.Context, w io.Writer, client *admin.Client) {
+	list, _ := client.Queue(ctx, dispatch.Filter{Kind: "forward", State: dispatch.Failed}) // osteon doctor reports such entries too
+	if open := slices.DeleteFunc(list.Entries, func(e dispatch.Listed) bool { return !e.OldCopy }); len(open) > 0 {
+		fmt.Fprintf(w, "Another archive keeps its old copy of %s; see osteon queue list --kind forward --state failed\n",
+			term.NumberOf(len(open), "corrected study", "corrected studies"))
+	}
 }

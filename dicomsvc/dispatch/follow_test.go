@@ -64,7 +64,9 @@ func (w *world) wantReceived(d *destination, n int) {
 }
 
 func failsWith(text string) func(dispatch.Entry) bool {
-	return func(e dispatch.Entry) bool { return e.State == dispatch.Failed && strings.Contains(e.Error, text) }
+	return func(e dispatch.Entry) bool {
+		return e.State == dispatch.Failed && e.OldCopy && strings.Contains(e.Error, text)
+	}
 }
 
 func TestASecondArchiveGetsACorrectionItsUndoingAndARejection(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/journal"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
@@ -29,7 +30,7 @@ import (
 
 // instance returns the one instance of a study.
 func (w *world) instance(at *nodetest.Node, study string) *retrieve.Instance {
-	for in, err := range at.Node().Archive().Queries().Instances(w.Context(), officer, query.Selection{StudyInstanceUIDs: []string{study}}) {
+	for in, err := range verdict.Aside(at.Node().Archive().Queries().Instances(w.Context(), officer, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		w.must(err)
 		return in
 	}
@@ -44,7 +45,7 @@ func (w *world) wantAvailable(at *nodetest.Node, study string, want bool) {
 	var got []string
 	for _, level := range []catalog.Level{catalog.LevelStudy, catalog.LevelSeries, catalog.LevelImage} {
 		keys := []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}
-		for m, err := range a.Queries().Search(w.Context(), officer, &catalog.Query{Level: level, Keys: keys, Relational: true}) {
+		for m, err := range verdict.Aside(a.Queries().Search(w.Context(), officer, &catalog.Query{Level: level, Keys: keys, Relational: true})) {
 			w.must(err)
 			got = append(got, m.Attributes.String(dicom.InstanceAvailability))
 		}
@@ -55,7 +56,7 @@ func (w *world) wantAvailable(at *nodetest.Node, study string, want bool) {
 	var page struct{ Studies []struct{ Unavailable bool } }
 	w.must(json.Unmarshal(answer.Body.Bytes(), &page))
 	word := map[bool]string{true: "ONLINE", false: "UNAVAILABLE"}[want]
-	if strings.Join(got, "") != strings.Repeat(word, 3) || page.Studies[0].Unavailable == want {
+	if strings.Join(got, "") != strings.Repeat(word, max(3, len(got))) || page.Studies[0].Unavailable == want {
 		w.Errorf("study %s is %q and %+v, want %s", study, got, page.Studies, word)
 	}
 	began := time.Now() // in virtual time
@@ -94,6 +95,8 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 			}
 		}
 		readHeader()
+		w.putAt(far, fresh, dicom.SOPInstanceUID, fresh+".3.1", dicom.SeriesInstanceUID, fresh+".3") // the exam is under way there
+		w.ring.Await("the ring has that image", func() bool { _, err := here.Node().Catalog().Study(w.Context(), fresh); return err == nil })
 		w.ring.Net.Isolate("a")
 		time.Sleep(20 * time.Second)
 		w.putAt(here, fresh)
@@ -133,7 +136,7 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 		states[waiting[0].ID] = dispatch.Sent
 		here.PowerCut(0)
 		here.Start()
-		w.ring.Await("the destination has both studies", func() bool { return len(pacs.got()) == 2 })
+		w.ring.Await("the destination has both studies", func() bool { return len(pacs.got()) == 3 })
 		time.Sleep(15 * time.Second)
 		w.wantAvailable(here, cold, false)
 
@@ -149,7 +152,7 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		w.wantAvailable(here, cold, true)
-		if left, err := here.Node().Member().Local().Names("send/"); len(left) > 0 || err != nil || len(pacs.got()) != 3 {
+		if left, err := here.Node().Member().Local().Names("send/"); len(left) > 0 || err != nil || len(pacs.got()) != 4 {
 			w.Errorf("the node keeps %q (%v), and the destination got %q", left, err, pacs.got())
 		}
 	})

@@ -24,6 +24,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 )
@@ -110,7 +111,8 @@ type Queue struct {
 	all   bool // see All
 	sinks map[string]Sink
 
-	seesBacklog bool // see withBacklog
+	seesBacklog bool             // see withBacklog
+	judged      *verdict.Verdict // see Judging
 }
 
 // New returns a Queue that sends nothing until Run is called.
@@ -120,6 +122,13 @@ func New(cfg Config) *Queue {
 	}
 	entries := &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log, Spool: queue.OpenSpool(cfg.Local, cfg.awaitOwn)}
 	return &Queue{cfg: cfg, queue: entries, sinks: map[string]Sink{}}
+}
+
+// Judging returns a view of the queue whose Add puts the verdict on its studies into v.
+func (q *Queue) Judging(v *verdict.Verdict) *Queue {
+	view := *q
+	view.judged = v
+	return &view
 }
 
 // Register adds a kind of destination. Call it before the Queue is used.
@@ -274,15 +283,18 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 	if item.Study == "" || len(item.Study) > uidBytesMax {
 		return study, invalid{fmt.Errorf("a Study Instance UID has from 1 to %d characters", uidBytesMax)}
 	}
+	var v verdict.Verdict
 	isLate := false
 	if item.Route == "" {
 		if err := q.Check(ctx, item); err != nil {
 			return study, err
 		}
-		q.cfg.Ring.Hear(ctx, item.Study, true)
+		if v, err = q.cfg.Queries.Judge(ctx, item.Study); err != nil {
+			return study, err
+		}
 		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
 		defer cancel()
-		isLate = !q.seesBacklog && q.cfg.awaitOwn(soon, item.Study) != nil
+		isLate = v.InDoubt || !q.seesBacklog && q.cfg.awaitOwn(soon, item.Study) != nil
 	}
 	for _, action := range []access.Action{access.Send, access.Retrieve} {
 		if covered, err := q.cfg.Queries.Reach(p, action).Covers(ctx, item.Study); err != nil {
@@ -293,7 +305,7 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 	}
 	study, err = q.study(ctx, item.Study)
 	if study.Instances == 0 && err == nil && isLate {
-		err = fmt.Errorf("%w: the ring has not recorded study %q yet; send it again in a minute", status.ErrUnavailable, item.Study)
+		err = fmt.Errorf("%w: this node has no image of study %q yet, but other nodes may; send it again later", status.ErrUnavailable, item.Study)
 	} else if study.Instances == 0 && err == nil {
 		err = fmt.Errorf("%w: the archive shows no study %q; osteon study list finds its UID", status.ErrNotFound, item.Study)
 	}
@@ -302,6 +314,9 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 	}
 	if item.Content != "" && err == nil {
 		err = q.admitContent(ctx, item)
+	}
+	if q.judged != nil && err == nil {
+		q.judged.Add(v)
 	}
 	return study, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/internal/record"
@@ -12,9 +13,10 @@ import (
 
 // Run works on the queues that this node owns, until ctx ends. It returns when all sends have ended.
 func (q *Queue) Run(ctx context.Context) {
-	senders := []queue.Sender{{Kind: queue.Send, Deliver: q.deliver}}
+	changed := exchange.ChangedStudies(q.cfg.Queries, q.cfg.Catalog)
+	senders := []queue.Sender{{Kind: queue.Send, Deliver: q.deliver, Changed: changed}}
 	for kind := range q.sinks {
-		senders = append(senders, queue.Sender{Kind: kind, Deliver: q.deliver})
+		senders = append(senders, queue.Sender{Kind: kind, Deliver: q.deliver, Changed: changed})
 	}
 	q.queue.Run(ctx, "send studies", senders...)
 }
@@ -23,9 +25,15 @@ func (q *Queue) deliver(ctx context.Context, a *queue.Attempt) error {
 	if q.queue.Spool.Has(a.Entry.ID) {
 		q = q.withBacklog()
 	}
-	t := &transfer{Queue: q, began: a.Entry}
+	v, err := q.cfg.Queries.Judge(ctx, a.Entry.Study)
+	if err != nil {
+		return queue.Fail(queue.Refused, err)
+	}
+	t := &transfer{Queue: q, began: a.Entry, isPart: v.IsPart()}
 	a.OnProgress(t.progress)
-	err := t.run(ctx)
+	if err = t.run(ctx); err == nil || queue.VerdictOf(err) == queue.Gone && (v.InDoubt || v.Uncopied) {
+		err = queue.Rest(v)
+	}
 	// After a power cut, the catalog may lack its latest changes until the node has caught up.
 	if err != nil && !q.cfg.Ring.Settled() {
 		if v := queue.VerdictOf(err); v == queue.Gone || v == queue.Final {

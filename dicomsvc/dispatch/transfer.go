@@ -34,6 +34,7 @@ type transfer struct {
 	began   queue.Entry
 	call    access.Call
 	project *project.Project // nil without a profile
+	isPart  bool             // more of the study is awaited
 	reached bool             // the destination answered
 
 	mu sync.Mutex
@@ -184,7 +185,7 @@ func (t *transfer) holdings() exchange.Holdings {
 			sent = append(sent, in)
 		}
 	}
-	return exchange.HoldingsOf(sent)
+	return exchange.HoldingsOf(sent, t.isPart)
 }
 
 // announce passes the study to its sink.

@@ -61,14 +61,14 @@ func bySeries(list []*retrieve.Instance) map[string][]*retrieve.Instance {
 }
 
 // studyParts returns the parts of a study: its series, and its instances unless they are many; none for what has more series than are noted.
-func studyParts(list []*retrieve.Instance) (parts []part) {
+func studyParts(list []*retrieve.Instance, isPart bool) (parts []part) {
 	for _, series := range bySeries(list) {
 		parts = append(parts, partOfSeries(series))
 	}
 	if len(parts) > deliveredPartsMax {
 		return nil
 	}
-	if len(parts)+len(list) <= deliveredPartsMax {
+	if n := len(parts) + len(list); n <= deliveredPartsMax || isPart && n <= unfinishedPartsMax {
 		for _, in := range list {
 			parts = append(parts, partOf(in))
 		}
@@ -199,7 +199,7 @@ func (s *Deliverer) noteCommitted(ctx context.Context, d *Delivery, said []dimse
 	}
 	list = slices.DeleteFunc(list, func(in *retrieve.Instance) bool { return refused[in] })
 	sent := separated(d.Sent)
-	return s.noteDelivered(ctx, d, true, slices.DeleteFunc(studyParts(list), func(p part) bool { return !sent[p] }))
+	return s.noteDelivered(ctx, d, true, slices.DeleteFunc(studyParts(list, true), func(p part) bool { return !sent[p] }))
 }
 
 var _ = record.Register(record.Plain(record.Kind[record.Row]{

@@ -71,7 +71,7 @@ func (s *Deliverer) Run(ctx context.Context) {
 	}
 	loops.Go(func() { s.deliveryLoop(ctx) })
 	s.queue.Run(ctx, "forward studies", queue.Sender{
-		Kind: queue.Forward, Task: deliveryErrand, Deliver: s.forward,
+		Kind: queue.Forward, Task: deliveryErrand, Deliver: s.forward, Changed: ChangedStudies(s.cfg.Queries, s.cfg.Catalog),
 		Subscribers: func() []string { return s.cfg.Tasks.Subscribers(catalog.NoticeStudies) },
 	})
 }
@@ -96,6 +96,7 @@ type Delivery struct {
 
 	entry   string         // its ID in the outgoing queue; empty for a delivery of edition 5
 	attempt *queue.Attempt // while the queue sends it
+	rest    error          // what queue.Rest says of the study during that attempt
 }
 
 // ErrNotTaken means that an AE was reached and refused a study. It may accept other studies.
@@ -140,7 +141,7 @@ func (s *Deliverer) CountDeliveries(ctx context.Context) (count int, since time.
 		if err != nil {
 			return 0, time.Time{}, err
 		}
-		if count += queued.Waiting; queued.Waiting > 0 && (since.IsZero() || queued.Oldest.Queued.Before(since)) {
+		if count += queued.Waiting; !queued.Oldest.Queued.IsZero() && (since.IsZero() || queued.Oldest.Queued.Before(since)) {
 			since = queued.Oldest.Queued
 		}
 	}
@@ -203,9 +204,12 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 		list = append(list, dimse.Reference{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID})
 	}
 	if len(list) == 0 {
+		if d.rest != nil && s.cfg.Now().Sub(has.At) > deliveredKept/2 { // the note must outlast the wait
+			return refusedBy(s.noteDelivered(ctx, d, has.Committed, studyParts(all, true)))
+		}
 		return cmp.Or(s.checkCopy(ctx, d, o), s.endDelivery(ctx, d))
 	}
-	d.Tries, d.At, d.Why, d.Asked, d.Named, d.Sent = d.Tries+1, s.cfg.Now(), "", nil, nil, joined(studyParts(all))
+	d.Tries, d.At, d.Why, d.Asked, d.Named, d.Sent = d.Tries+1, s.cfg.Now(), "", nil, nil, joined(studyParts(all, d.rest != nil))
 	if err := s.saveDelivery(ctx, d); err != nil { // an island would send it again and again
 		return err
 	}
@@ -221,7 +225,7 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 	}
 	switch {
 	case err == nil && !committed:
-		return errors.Join(s.noteDelivered(ctx, d, false, studyParts(all)), s.endDelivery(ctx, d))
+		return errors.Join(s.noteDelivered(ctx, d, false, studyParts(all, d.rest != nil)), s.endDelivery(ctx, d))
 	case err == nil:
 		err = s.askCommitment(ctx, d, list)
 	}

@@ -26,8 +26,11 @@ import (
 // answers B000 if it goes on serving an earlier version.
 var ErrKept = errors.New("it answered that it keeps its earlier copy")
 
-// oldCopy begins the error of an entry whose AE has not followed a correction.
+// oldCopy begins the error of an entry whose AE has not followed a correction. Entries store it.
 const oldCopy = "the AE keeps its old copy of this corrected study: "
+
+// IsOldCopy reports whether a text is the error of such an entry.
+func IsOldCopy(text string) bool { return strings.HasPrefix(text, oldCopy) }
 
 // The attributes that are compared with the AE's. An AE must return the first three (PS3.4
 // Table C.6-5), so an empty value of those is a difference too.
@@ -60,7 +63,7 @@ func (s *Deliverer) checkCopy(ctx context.Context, d *Delivery, o outcome) error
 		return err
 	}
 	f := &queue.Failure{Verdict: queue.Refused, After: followWait}
-	if strings.HasPrefix(d.attempt.Entry.Error, oldCopy) {
+	if IsOldCopy(d.attempt.Entry.Error) {
 		f.Verdict = queue.Final
 	}
 	f.Err = errors.New(oldCopy + why + "; correct the study there, then retry or cancel this entry")

@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,6 +52,9 @@ func (d *Delivery) store(e *queue.Entry) (changed bool) {
 	if e.Awaits = slices.Clone(d.Asked); len(d.Asked) > 0 {
 		r.Named, r.Sent = d.Named, d.Sent
 	}
+	if d.rest != nil { // an early report must not end the entry
+		e.Error = notify.Reason(d.rest)
+	}
 	e.Data, _ = json.Marshal(r) // bytes and a time of this era cannot fail
 	return true
 }
@@ -76,13 +80,17 @@ func (s *Deliverer) forward(ctx context.Context, a *queue.Attempt) error {
 	if err != nil {
 		return queue.Fail(queue.Final, err)
 	}
+	v, err := s.cfg.Queries.Judge(ctx, d.Study)
+	if err != nil {
+		return refusedBy(err)
+	}
 	tries := d.Tries
-	d.attempt = a
+	d.attempt, d.rest = a, queue.Rest(v)
 	err = s.deliver(ctx, d)
 	if a.Reached = d.Tries > tries && (err == nil || isRefusal(err)); isRefusal(err) {
 		return queue.Fail(queue.Refused, err)
 	}
-	return err
+	return cmp.Or(err, d.rest)
 }
 
 func isRefusal(err error) bool {

@@ -1,10 +1,14 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"io"
 
+	"osteon/dicomsvc/internal/queue"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/raft/catalog"
 )
 
 // A Shipment is a list of instances for a registered AE. Its caller checks the policy and writes
@@ -34,10 +38,33 @@ type Outgoing struct {
 // study it describes whole series only.
 type Holdings []byte
 
-// HoldingsOf describes a list of instances.
-func HoldingsOf(list []*retrieve.Instance) Holdings { return joined(studyParts(list)) }
+// HoldingsOf describes a list of instances. If isPart is set, more will follow, so it names more of
+// them one by one.
+func HoldingsOf(list []*retrieve.Instance, isPart bool) Holdings {
+	return joined(studyParts(list, isPart))
+}
 
 // Missing returns the instances of a study that the destination lacks, or has in another revision.
 func (h Holdings) Missing(study []*retrieve.Instance) []*retrieve.Instance {
 	return (&delivered{Parts: h}).missing(study)
+}
+
+// ChangedStudies implements queue.Sender.Changed. A study that is still a part must be stable first,
+// so that its images do not leave one by one.
+func ChangedStudies(queries *query.Service, cat *catalog.Catalog) func(context.Context, []queue.Entry) ([]string, error) {
+	return func(ctx context.Context, entries []queue.Entry) (ids []string, _ error) {
+		panel := query.NewPanel(queries)
+		for _, e := range entries {
+			v, err1 := panel.Judge(ctx, e.Study)
+			updated, err2 := catalog.UpdatedAt(ctx, cat.Reader, e.Study)
+			isArriving, err3 := catalog.IsRestless(ctx, cat.Reader, e.Study)
+			if err := cmp.Or(err1, err2, err3); err != nil {
+				return ids, err
+			}
+			if !v.IsPart() || !isArriving && !e.IsAsJudged(v, updated) {
+				ids = append(ids, e.ID)
+			}
+		}
+		return ids, nil
+	}
 }

@@ -60,7 +60,7 @@ func (a sendClient) CancelQueue(ctx context.Context, r SendChange) (changed Send
 // AwaitSends follows entries until all have ended, or until they have failed without progress for
 // two minutes. It returns their last known state, also with an error. progress gets the number of
 // objects that are done, their total, and the current failure, if any. It does not wait for entries
-// that are all on hold after a restore.
+// that are all on hold after a restore, or for the rest of a study that is a part.
 func (a sendClient) AwaitSends(ctx context.Context, entries []dispatch.Entry, progress func(done, total int, failure string)) ([]dispatch.Entry, error) {
 	var f dispatch.Filter
 	for _, e := range entries {
@@ -72,7 +72,7 @@ func (a sendClient) AwaitSends(ctx context.Context, entries []dispatch.Entry, pr
 		done, total, open, failure := 0, 0, false, ""
 		for _, e := range entries {
 			done, total = done+e.Sent+e.HeldBack, total+e.Instances
-			if e.State == dispatch.Waiting || e.State == dispatch.Sending {
+			if e.State == dispatch.Waiting && !e.Partial || e.State == dispatch.Sending {
 				open, failure = true, max(failure, e.Error)
 			}
 		}

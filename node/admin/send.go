@@ -56,7 +56,7 @@ func (s *sendAPI) add(c call, r SendRequest) ([]dispatch.Entry, error) {
 			items = append(items, dispatch.Item{Study: uid, Series: series, To: parse.Trim(r.To), Profile: r.Profile, Content: r.Content})
 		}
 	}
-	return s.queue.Add(c.ctx, c.by, items...)
+	return s.queue.Judging(c.verdict).Add(c.ctx, c.by, items...)
 }
 
 func (s *sendAPI) list(c call, f dispatch.Filter) (dispatch.Listing, error) {

@@ -29,6 +29,8 @@ const (
 	partInstancesMax = 100_000
 
 	stepEvery = time.Second
+	// restEvery is how often the sends that wait for the rest of a study are looked at.
+	restEvery = 10 * time.Second
 	// turnMax is how many studies a batch handles before the next batch has its turn. It also bounds
 	// a batch's entries in the outgoing queue, so that an urgent send does not wait for thousands.
 	turnMax = 32

@@ -19,7 +19,22 @@ import (
 
 // Run works on the running batches while this node owns that job, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	s.ring.Run(flow.InBackground(ctx), job.Job{Name: "run batches", Owner: job.OneNode("batches"), Every: stepEvery, Step: s.step})
+	s.ring.Run(flow.InBackground(ctx), job.Job{Name: "run batches", Owner: job.OneNode("batches"), Every: stepEvery, Step: s.step},
+		job.Job{Name: "follow the partial sends of batches", Owner: job.OneNode("batches"), Every: restEvery, Step: s.followParts})
+}
+
+// followParts updates the items whose sends wait for the rest of a study. That can take days, so
+// they do not keep their batch running.
+func (s *Service) followParts(ctx context.Context) error {
+	for h, err := range heads.Scan(ctx, s.cfg.Catalog.Reader, indexHeads, indexHeads) {
+		if err == nil && !s.ring.Restoring() {
+			_, err = s.followSends(ctx, h, partial)
+		}
+		if err != nil {
+			return fmt.Errorf("follow a batch: %s", status.Kind(err)) // err may name a study
+		}
+	}
+	return nil
 }
 
 // step gives the batches their turns. One that fails holds up no other.
@@ -48,7 +63,7 @@ func (s *Service) turn(ctx context.Context, h *head) (advanced bool, err error) 
 		h.cancel("the ring was restored from a backup, which does not know how far the batch came")
 		return false, s.ring.Records().Apply(ctx, heads.Put(h))
 	}
-	sending, err := s.followSends(ctx, h)
+	sending, err := s.followSends(ctx, h, active)
 	if err != nil {
 		return false, err
 	}
@@ -118,20 +133,23 @@ func (s *Service) hold(ctx context.Context, h *head, it *item) error {
 	return err
 }
 
-// followSends copies the results of finished sends into their items, and counts the other sends.
-func (s *Service) followSends(ctx context.Context, h *head) (sending int, err error) {
+// followSends copies the results of sends into their items in one state, and counts the other sends.
+func (s *Service) followSends(ctx context.Context, h *head, state string) (sending int, err error) {
 	if h.Action != Send {
 		return 0, nil
 	}
-	list, err := s.itemsIn(ctx, h, active, studiesMax)
+	list, err := s.itemsIn(ctx, h, state, studiesMax)
 	if err != nil {
 		return 0, err
 	}
+	list = slices.DeleteFunc(list, (*item).hasEnded)
 	var ended []*item
 	for _, it := range list {
 		switch e, err := s.sends.Get(ctx, it.Entry); {
 		case err != nil:
 			return 0, err
+		case e.AwaitsRest() && it.Problem != e.Error:
+			it.State, it.Problem = partial, e.Error
 		case e.Waits(), e.State == queue.Cancelled && h.Cancelled != "":
 			continue
 		case e.State == queue.Sent:
@@ -146,10 +164,14 @@ func (s *Service) followSends(ctx context.Context, h *head) (sending int, err er
 	return len(list) - len(ended), s.save(ctx, ended...)
 }
 
+// hasEnded reports whether an item is partial for good. Another's send still waits for the rest.
+func (it *item) hasEnded() bool { return it.State == partial && !queue.IsRest(it.Problem) }
+
 // windUp ends the open items of a cancelled batch, and their sends.
 func (s *Service) windUp(ctx context.Context, h *head) error {
-	for _, state := range []string{active, waiting} {
+	for _, state := range []string{active, waiting, partial} {
 		list, err := s.itemsIn(ctx, h, state, studiesMax)
+		list = slices.DeleteFunc(list, (*item).hasEnded)
 		var entries []string
 		for _, it := range list {
 			if it.State = cancelled; it.Entry == "" {

@@ -167,7 +167,9 @@ func (e *Entry) key() string {
 func (e *Entry) Waits() bool { return e.State == Waiting || e.State == Sending || e.State == Awaiting }
 
 // IsRefused reports whether an entry waits after a refusal.
-func (e *Entry) IsRefused() bool { return e.Refusals > 0 && e.Error != "" && e.Waits() }
+func (e *Entry) IsRefused() bool {
+	return e.Refusals > 0 && e.Error != "" && !IsRest(e.Error) && e.Waits()
+}
 
 // requeue makes e wait until due, with all its attempts ahead of it.
 func (e *Entry) requeue(due time.Time) {
@@ -262,6 +264,7 @@ func envelope(s record.Source, e Entry) (out record.Envelope, err error) {
 	switch kept := policyOf(e.Kind).failedKept; {
 	case e.State == "":
 		out.Expires = e.Due.Add(pauseMax)
+	case e.Waits() && IsRest(e.Error): // its wait says nothing about the destination
 	case e.Waits():
 		out.Terms = append(out.Terms, fmt.Sprintf("%s%s %019d", termSince, e.id(), e.Queued.UnixNano()))
 		if e.IsRefused() {

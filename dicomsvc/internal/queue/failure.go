@@ -21,6 +21,7 @@ const (
 	Gone                       // the study or step no longer exists
 	Skipped                    // it exists, but has nothing for this destination
 	Postponed                  // it waits, for any length of time, until a person has answered a question
+	Partial                    // all that is here was delivered, and it waits for the rest; see Rest
 )
 
 // A Failure is an error with a verdict.
@@ -67,11 +68,15 @@ func retryAfter(err error, now time.Time) time.Duration {
 
 // settle decides the state of an entry after an attempt, or after a later answer.
 func (e *Entry) settle(failure error, now time.Time) {
-	if failure == nil && e.Denied != "" {
-		failure = Fail(Refused, errors.New(e.Denied))
+	isDelivered := failure == nil || VerdictOf(failure) == Partial
+	if isDelivered && e.Denied != "" {
+		failure, isDelivered = Fail(Refused, errors.New(e.Denied)), false
 	}
 	if e.Error, e.Reason, e.Denied = "", "", ""; failure != nil {
-		e.Error, e.Awaits = job.Cause(failure), nil
+		e.Error = job.Cause(failure)
+	}
+	if !isDelivered {
+		e.Awaits = nil
 	}
 	var after time.Duration
 	if f, ok := errors.AsType[*Failure](failure); ok {
@@ -79,10 +84,12 @@ func (e *Entry) settle(failure error, now time.Time) {
 	}
 	p, waited := policyOf(e.Kind), now.Sub(e.Queued)
 	switch verdict := VerdictOf(failure); {
-	case failure == nil && len(e.Awaits) > 0:
+	case len(e.Awaits) > 0:
 		e.State, e.Due = Awaiting, now.Add(AnswerWait)
 	case failure == nil:
 		e.end(Sent, now)
+	case verdict == Partial:
+		e.State, e.Refusals, e.Due = Waiting, 0, now.Add(restWait)
 	case verdict == Gone && e.Restored:
 		e.end(Failed, now)
 		e.Error = "the restored ring has nothing to send for it; retry it once the study is back, or cancel it"
@@ -125,6 +132,8 @@ func (e *Entry) rests(now time.Time) bool {
 		longest = pauseMax
 	case e.State == Awaiting:
 		longest = AnswerWait
+	case e.AwaitsRest():
+		longest = restWait
 	case e.Refusals > 0:
 		longest = policyOf(e.Kind).refusedPause
 	}

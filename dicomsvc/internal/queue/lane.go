@@ -25,7 +25,7 @@ const holdPatience = 10 * time.Second
 type Summary struct {
 	Lane
 	Waiting, Failed int
-	// Oldest is the entry that has waited longest, if any waits. Refused is the waiting entry that
+	// Oldest is the entry that has waited longest for the destination, if any does. Refused is the waiting entry that
 	// was refused first.
 	Oldest, Refused Entry
 	// Pause has the Error of an unreachable destination, and its first failure in Queued. Restored
@@ -75,6 +75,9 @@ func (q *Queue) Summarize(ctx context.Context, l Lane, most int) (Summary, error
 	waiting, err1 := q.Catalog.CountWork(ctx, catalog.WorkSend, l.on(ShelfQueued), most)
 	failed, err2 := q.Catalog.CountWork(ctx, catalog.WorkSend, l.on(ShelfFailed), most)
 	oldest, err3 := q.first(ctx, l, termSince)
+	if IsRest(oldest.Error) {
+		oldest = Entry{}
+	}
 	refused, err5 := q.first(ctx, l, termRefused)
 	pause, err4 := q.Pause(ctx, l)
 	s := Summary{l, waiting, failed, oldest, refused, pause}

@@ -297,7 +297,9 @@ func (q *Queue) Answer(ctx context.Context, id, token, denied string) error {
 		if e.Awaits, e.Denied = slices.Delete(e.Awaits, at, at+1), denied; denied != "" {
 			e.Awaits = nil
 		}
-		if e.State == Awaiting || e.State == Sending && !e.Again && len(e.Awaits) == 0 && denied == "" {
+		if e.State == Awaiting && IsRest(e.Error) {
+			e.settle(Fail(Partial, errors.New(e.Error)), q.now())
+		} else if e.State == Awaiting || e.State == Sending && !e.Again && !IsRest(e.Error) && len(e.Awaits) == 0 && denied == "" {
 			e.settle(nil, q.now())
 		}
 		return true

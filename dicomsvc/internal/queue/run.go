@@ -32,6 +32,9 @@ type Sender struct {
 	Kind string
 	// Deliver returns nil once the destination has accepted the entry. See Failure for its errors.
 	Deliver func(context.Context, *Attempt) error
+	// Changed returns the IDs of those entries that await the rest of a study, and may have more to
+	// send. It gets only their ID, Study, Error and Due. It is nil unless Deliver returns Rest.
+	Changed func(context.Context, []Entry) ([]string, error)
 	// Subscribers names the destinations of a subscribed kind. The entries of others are cancelled.
 	Subscribers func() []string
 	// Task names the task whose owner serves a destination. If it is nil, the queue chooses a name.
@@ -107,6 +110,9 @@ func (r *runner) serve(ctx context.Context, s Sender, heads []Entry) error {
 			continue
 		}
 		r.start(ctx, "lane ", head.Lane, func() error { return r.drain(ctx, s, head.Lane) })
+		if s.Changed != nil {
+			r.start(ctx, "rest ", head.Lane, func() error { return r.watchRest(ctx, s, head.Lane) })
+		}
 	}
 	return nil
 }
@@ -276,7 +282,7 @@ func (a *Attempt) claim(ctx context.Context, head Entry) (err error) {
 }
 
 func (a *Attempt) logFailure(failure error) {
-	if failure != nil && VerdictOf(failure) != Gone && VerdictOf(failure) != Skipped {
+	if failure != nil && !slices.Contains([]Verdict{Gone, Skipped, Partial}, VerdictOf(failure)) {
 		a.q.Log.Warn("not delivered; see osteon queue list", "kind", a.Entry.Kind, "entry", a.Entry.ID, "err", failure)
 	}
 }

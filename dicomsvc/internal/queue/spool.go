@@ -211,7 +211,10 @@ func (q *Queue) AddHere(ctx context.Context, asked ...Entry) (stored []Entry, er
 func (s *Spool) addTo(sum *Summary) {
 	sum.Failed += len(s.under(sum.on(ShelfFailed)))
 	for _, e := range s.under(sum.on(ShelfQueued)) {
-		if sum.Waiting++; sum.Oldest.State == "" || e.Queued.Before(sum.Oldest.Queued) {
+		if sum.Waiting++; IsRest(e.Error) {
+			continue
+		}
+		if sum.Oldest.State == "" || e.Queued.Before(sum.Oldest.Queued) {
 			sum.Oldest = e
 		}
 		switch {

@@ -9,7 +9,6 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/internal/record"
-	"osteon/dicomsvc/status"
 )
 
 // serveSpool starts to drain each lane of the spool, and moves the idle entries to the catalog.
@@ -74,14 +73,13 @@ func (a *Attempt) runSpooled(ctx context.Context, s Sender, head Entry) (failure
 }
 
 // handOver moves idle entries to the catalog, where every node can list and send them. It drops
-// those of a study that was erased meanwhile. A sent or waiting entry stays until the catalog has
-// the instances of all nodes, because this node may have known only a part of the study.
+// those of a study that was erased meanwhile. A waiting entry stays until the catalog has this
+// node's instances of its study.
 func (q *Queue) handOver(ctx context.Context) error {
 	isIdle := func(e *Entry) bool { return !e.Waits() || e.State == Waiting }
 	if q.Spool.isEmpty() || !q.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
 		return nil
 	}
-	gathered := len(q.Spool.list(isIdle)) > 0 && q.Ring.GatherAll(ctx, "")
 	wait, cancel := context.WithTimeout(ctx, tick)
 	defer cancel()
 	return q.Spool.exclusively(ctx, func() error {
@@ -92,17 +90,11 @@ func (q *Queue) handOver(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			needsStudy := !erased && (e.State == Sent || e.State == Waiting)
-			if needsStudy && (!gathered || q.Spool.awaitOwn(wait, e.Study) != nil) {
+			if !erased && e.State == Waiting && q.Spool.awaitOwn(wait, e.Study) != nil {
 				continue
 			}
 			if e.State == Waiting {
 				e.Turn++ // drainSpool may still list the entry, and must not claim it
-			}
-			if !erased && e.State == Sent {
-				if err := q.requeuePartial(ctx, &e); err != nil {
-					return err
-				}
 			}
 			if !erased {
 				changes = append(changes, entries.Put(e))
@@ -117,17 +109,4 @@ func (q *Queue) handOver(ctx context.Context) error {
 		}
 		return err
 	})
-}
-
-// requeuePartial queues a sent entry again if its study has more instances. The entry remembers
-// what the destination has.
-func (q *Queue) requeuePartial(ctx context.Context, e *Entry) error {
-	study, err := q.Catalog.Study(ctx, e.Study)
-	if status.IsNotFound(err) {
-		return nil
-	}
-	if err == nil && study.Instances > e.Instances {
-		e.requeue(q.now())
-	}
-	return err
 }

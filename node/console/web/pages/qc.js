@@ -6,6 +6,7 @@ import { may } from "../lib/session.js";
 import { button, empty, note, pageHeader, table, tabs } from "../lib/ui.js";
 import { questionList } from "./curation/desk.js";
 import { incompleteStudies } from "./curation/incomplete.js";
+import { oldCopyReminder } from "./curation/oldcopies.js";
 import { questionPage } from "./curation/question.js";
 import { groundsOf, restoreStudy } from "./curation/reject.js";
 import { inServerPages, patientCell, studyLink } from "./curation/shared.js";
@@ -28,6 +29,7 @@ export default function render({ query, signal }) {
           : "Osteon never overwrites an image. When two images conflict, it keeps both and asks you.",
     }),
     uploadReminder(signal),
+    oldCopyReminder(signal),
     tabs([
       { label: "Questions", href: href("/qc"), current: !showsRejected && !showsIncomplete },
       { label: "Incomplete studies", href: href("/qc", { show: "incomplete" }), current: showsIncomplete },

@@ -139,9 +139,9 @@ function stateOf(e) {
   if (e.on_hold) {
     return [badge("warn", t("On hold")), note(t("The ring was restored, and an admin has yet to release the destination."))];
   }
-  const [label, tone] = e.state === "sent" && e.held_back > 0 ? [t("Sent in part"), /** @type {Tone} */ ("warn")]
+  const [label, tone] = e.partial || e.state === "sent" && e.held_back > 0 ? [t("Sent in part"), /** @type {Tone} */ ("warn")]
     : states[e.state];
-  const next = e.state === "waiting" && e.due && new Date(e.due).getTime() > Date.now() + 60000
+  const next = e.state === "waiting" && !e.partial && e.due && new Date(e.due).getTime() > Date.now() + 60000
     ? t("Next try {{time}}.", { time: ago(e.due) }) : "";
   return [badge(tone, label), e.error && note(sentence(e.error), " ", next),
     e.reason && note(t("The destination said: {{reason}}", { reason: e.reason }))];
