@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -28,7 +27,6 @@ import (
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/scp"
 	"osteon/dicomsvc/verdict"
-	"osteon/node/listen"
 )
 
 // A doorRow is a line of testdata/doors.txt, which explains its columns.
@@ -37,6 +35,7 @@ type doorRow struct{ door, promise, request string }
 // A doorAnswer is what a caller's program, and the person behind it, can tell from an answer.
 type doorAnswer struct {
 	isSuccess, isPart bool
+	isZIP bool
 	said              string // the codes, comments and warnings
 	inside            string // the notices within a file, a resource or a record
 }
@@ -202,7 +201,7 @@ func (d *doors) ask(s doorState) {
 			if all := got.said + got.inside; saysShort.MatchString(all) || saysInDoubt.MatchString(all) || saysStale.MatchString(all) {
 				d.t.Errorf("%s, %s %s: a needless warning: %+v", s.name, row.door, row.request, got)
 			}
-		case s.isPart && promise == "inside" && !reason.MatchString(got.inside), !reason.MatchString(got.said + got.inside):
+		case s.isPart && (promise == "inside" || got.isZIP) && !reason.MatchString(got.inside), !reason.MatchString(got.said + got.inside):
 			d.t.Errorf("%s, %s %s: got %+v; want it to say %q", s.name, row.door, row.request, got, reason)
 		}
 	}
@@ -236,15 +235,8 @@ func (d *doors) answer(row doorRow, in instance) doorAnswer {
 	return d.web(door, request)
 }
 
-// fetch sends a request to the node's HTTP port, or to its admin socket if it is for the API.
 func (d *doors) fetch(request, body string, header ...string) (*http.Response, []byte) {
 	method, path, _ := strings.Cut(request, " ")
-	client := http.DefaultClient
-	if strings.HasPrefix(path, "/api/") {
-		client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", listen.AdminSocket(d.node.Dir))
-		}}}
-	}
 	r, err := http.NewRequestWithContext(d.t.Context(), method, "http://"+d.node.HTTP+path, strings.NewReader(body))
 	if err != nil {
 		d.t.Fatal(err)
@@ -253,7 +245,7 @@ func (d *doors) fetch(request, body string, header ...string) (*http.Response, [
 	for pair := range slices.Chunk(header, 2) {
 		r.Header.Set(pair[0], pair[1])
 	}
-	response, err := client.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		d.t.Fatalf("%s: %v", request, err)
 	}
@@ -279,7 +271,7 @@ func (d *doors) web(request, body string, header ...string) doorAnswer {
 		said:      strings.Join(response.Header.Values(verdict.CodeField), " "),
 	}
 	if files, err := zip.NewReader(bytes.NewReader(content), int64(len(content))); err == nil {
-		content = nil
+		content, got.isZIP = nil, true
 		for _, name := range []string{"MISSING.TXT", "README.TXT"} {
 			if f, err := files.Open(name); err == nil {
 				text, _ := io.ReadAll(f) // a failure shows as a missing notice
@@ -311,7 +303,7 @@ func (d *doors) batch(request string) (got doorAnswer) {
 		return progress.Done+progress.Partial+progress.Failed > 0
 	})
 	_, problems := d.fetch(path+"/problems", "")
-	return doorAnswer{isSuccess: progress.Done == 1, isPart: progress.Partial == 1, said: string(problems), inside: got.inside}
+	return doorAnswer{isSuccess: progress.Done == 1, isPart: progress.Partial == 1, isZIP: got.isZIP, said: string(problems), inside: got.inside}
 }
 
 func (d *doors) makeLink(study string) {

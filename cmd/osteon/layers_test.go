@@ -137,7 +137,7 @@ var rooms = map[string]int{
 	"dicomsvc/migrate":         21,
 	"dicomsvc/importer":        21,
 	"dicomsvc/peer":            20,
-	"dicomsvc/peer/webclient":  6,
+	"dicomsvc/peer/webclient":  7,
 	"dicomsvc/migrate/idmap":   18,
 	"dicomsvc/migrate/ledger":  8,
 	"dicomsvc/importer/media":  6,

@@ -103,7 +103,7 @@ func (w *world) correctTheSideAtTheScanner() {
 		w.storeAs(p.home.issuer, file)
 		time.Sleep(10 * time.Second)
 	}
-	if got := w.get(p.home.issuer, s); w.isAsked(s) || !strings.Contains(got, "WRIST RIGHT") || !strings.Contains(w.listing(s), "WRIST RIGHT") {
+	if got, _ := w.get(p.home.issuer, s); w.isAsked(s) || !strings.Contains(got, "WRIST RIGHT") || !strings.Contains(w.listing(s), "WRIST RIGHT") {
 		fail("queries and files disagree", "the scanner's correction waits: %s", w.listing(s))
 	}
 }

@@ -140,6 +140,15 @@ func (w *world) judge(r reader, s *study, d door, text string) {
 	}
 }
 
+// checkWhole wants a success to have every image of a study at once, as P16 promises.
+func (w *world) checkWhole(s *study, request, text string) {
+	for _, it := range s.items {
+		if it.isImage && !it.rejected && !s.erased && !strings.Contains(text, it.token) {
+			fail("a part passes for the whole", "%s succeeds without %s of %s", request, it.token, s)
+		}
+	}
+}
+
 // checkImage asks for a rendered image, which shows neither a name nor its token.
 func (w *world) checkImage(r reader, credential, prefix string, s *study) {
 	if images := where(s.items, func(it *item) bool { return it.isImage }); len(images) > 0 {
@@ -160,7 +169,11 @@ func (w *world) read(who func() reader, credential, prefix string, s *study, d d
 			w.checkImage(r, credential, prefix, s)
 		}
 		words := append(strings.Fields(strings.Replace(d.request, "@", s.uid, 1)), "")
-		w.judge(r, s, d, w.ask(credential, words[0]+" "+prefix+words[1], words[2]).text)
+		a := w.ask(credential, words[0]+" "+prefix+words[1], words[2])
+		if r.curator && d.whole && a.code == http.StatusOK && prefix == "" {
+			w.checkWhole(s, d.request, a.text)
+		}
+		w.judge(r, s, d, a.text)
 	})
 }
 
@@ -174,9 +187,12 @@ func (w *world) look(s *study) {
 	}
 	switch hospital := hospitals[w.dice.IntN(2)]; w.dice.IntN(9) {
 	case 0, 7:
-		retrieve := anyOf(w, []func(string, *study) string{w.get, w.moveOut})
+		retrieve := anyOf(w, []func(string, *study) (string, bool){w.get, w.moveOut})
 		w.eventually(func() {
-			text := retrieve(hospital, s)
+			text, isSuccess := retrieve(hospital, s)
+			if isSuccess {
+				w.checkWhole(s, "C-GET or C-MOVE", text)
+			}
 			w.judge(curator(), s, door{"C-GET or C-MOVE @", true, true}, text)
 			w.checkFiling(hospital, text)
 		})

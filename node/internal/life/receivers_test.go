@@ -36,13 +36,14 @@ func (p pacs) Store(_ context.Context, r *dimse.StoreRequest) dimse.StoreRespons
 	return dimse.StoreResponse{}
 }
 
-func (w *world) moveOut(hospital string, s *study) (text string) {
+func (w *world) moveOut(hospital string, s *study) (text string, isSuccess bool) {
 	w.associate(hospital, studyMove, func(c *dimse.Client) {
 		keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, s.uid)
-		_, _ = c.Move(w.ctx, dimse.QueryArgs{SOPClass: studyMove, Identifier: keys, Destination: hospital}, nil)
+		response, err := c.Move(w.ctx, dimse.QueryArgs{SOPClass: studyMove, Identifier: keys, Destination: hospital}, nil)
+		isSuccess = err == nil && response.Status == dimse.StatusSuccess
 	})
 	w.outside.with(func() { text, w.outside.moved = w.outside.moved, "" })
-	return text
+	return text, isSuccess
 }
 
 var patientID = regexp.MustCompile(`(?s)\x10\x00\x20\x00LO.\x00([!-~]+)`)

@@ -174,16 +174,17 @@ func (w *world) find(hospital, class string, keys ...any) (found []string) {
 	return found
 }
 
-func (w *world) get(hospital string, s *study) (text string) {
+func (w *world) get(hospital string, s *study) (text string, isSuccess bool) {
 	w.associate(hospital, studyGet, func(c *dimse.Client) {
 		q := dimse.QueryArgs{SOPClass: studyGet, Identifier: dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, s.uid)}
-		_, _ = c.Get(w.ctx, q, func(_ context.Context, r *dimse.StoreRequest) dimse.StoreResponse { // the oracle misses what does not come
+		response, err := c.Get(w.ctx, q, func(_ context.Context, r *dimse.StoreRequest) dimse.StoreResponse {
 			content, _ := io.ReadAll(r.Data)
 			text += "DICM" + string(content)
 			return dimse.StoreResponse{}
 		}, nil)
+		isSuccess = err == nil && response.Status == dimse.StatusSuccess
 	})
-	return text
+	return text, isSuccess
 }
 
 // image returns an item as a scanner writes it, without an issuer. Its pixels are its token.
