@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -27,6 +28,7 @@ import (
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/scp"
 	"osteon/dicomsvc/verdict"
+	"osteon/node/listen"
 )
 
 // A doorRow is a line of testdata/doors.txt, which explains its columns.
@@ -35,7 +37,7 @@ type doorRow struct{ door, promise, request string }
 // A doorAnswer is what a caller's program, and the person behind it, can tell from an answer.
 type doorAnswer struct {
 	isSuccess, isPart bool
-	isZIP bool
+	isZIP             bool
 	said              string // the codes, comments and warnings
 	inside            string // the notices within a file, a resource or a record
 }
@@ -198,10 +200,10 @@ func (d *doors) ask(s doorState) {
 		switch {
 		case s.isPart && promise == "current": // it may name the reason
 		case reason == nil:
-			if all := got.said + got.inside; saysShort.MatchString(all) || saysInDoubt.MatchString(all) || saysStale.MatchString(all) {
+			if all := got.said + " " + got.inside; saysShort.MatchString(all) || saysInDoubt.MatchString(all) || saysStale.MatchString(all) {
 				d.t.Errorf("%s, %s %s: a needless warning: %+v", s.name, row.door, row.request, got)
 			}
-		case s.isPart && (promise == "inside" || got.isZIP) && !reason.MatchString(got.inside), !reason.MatchString(got.said + got.inside):
+		case s.isPart && (promise == "inside" || got.isZIP) && !reason.MatchString(got.inside), !reason.MatchString(got.said + " " + got.inside):
 			d.t.Errorf("%s, %s %s: got %+v; want it to say %q", s.name, row.door, row.request, got, reason)
 		}
 	}
@@ -237,6 +239,12 @@ func (d *doors) answer(row doorRow, in instance) doorAnswer {
 
 func (d *doors) fetch(request, body string, header ...string) (*http.Response, []byte) {
 	method, path, _ := strings.Cut(request, " ")
+	client := http.DefaultClient
+	if path == "/api/v1/sends" { // a send needs a name, which the admin socket gives
+		path, client = "/v1/sends", &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", listen.AdminSocket(d.node.Dir))
+		}}}
+	}
 	r, err := http.NewRequestWithContext(d.t.Context(), method, "http://"+d.node.HTTP+path, strings.NewReader(body))
 	if err != nil {
 		d.t.Fatal(err)
@@ -245,7 +253,7 @@ func (d *doors) fetch(request, body string, header ...string) (*http.Response, [
 	for pair := range slices.Chunk(header, 2) {
 		r.Header.Set(pair[0], pair[1])
 	}
-	response, err := http.DefaultClient.Do(r)
+	response, err := client.Do(r)
 	if err != nil {
 		d.t.Fatalf("%s: %v", request, err)
 	}
