@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"unicode"
 
 	"osteon/dicomsvc/dicom"
 )
@@ -32,6 +33,7 @@ type description struct {
 	isMoved   bool // the study was given to a patient
 	isMarked  bool
 	hasOwnOne bool // a contributor is neither away nor a stray
+	showsID   bool // such a contributor has the study's Patient ID
 }
 
 // Redescribe returns the commands that give a study and its series the values that they would have if
@@ -89,7 +91,8 @@ func (v *view) description(uid string) (*description, error) {
 			shown, err := v.withPatient(shownAs(l, home, nil))
 			if shown.Instance.Attributes = nil; !l.Instance.IsAnnotation() {
 				d.contributors = append(d.contributors, contributor{shown.Located, IsNote(row.modality), home != uid, shown.Whose.Stray})
-				d.hasOwnOne = d.hasOwnOne || home == uid && !shown.Whose.Stray
+				isOwn, named := home == uid && !shown.Whose.Stray, l.Instance.PatientKey
+				d.hasOwnOne, d.showsID = d.hasOwnOne || isOwn, d.showsID || isOwn && named.ID != "" && SameID(named, was.patient)
 			}
 			err1 = firstError(err1, err)
 			return err1 == nil
@@ -118,16 +121,18 @@ func (d *description) describesPatient(s contributor, c *CompleteStudy) bool {
 }
 
 // isSupported reports whether a shown object has each value of the study and of its shown series.
+// It looks only at ASCII values. Other text reads differently once the sender's character set is no
+// longer registered, and the catalog then has the better reading.
 func (d *description) isSupported(header func(contributor) (CompleteStudy, error)) (bool, error) {
 	var study, patient []byte // the values that no header has had so far
 	if slices.ContainsFunc(d.contributors, d.describesStudy) {
-		study, patient = d.study.set, d.study.patientSet
+		study, patient = asciiValues(d.study.set), asciiValues(d.study.patientSet)
 	}
 	series := map[string][]byte{}
 	for _, s := range d.contributors {
 		uid := s.Instance.SeriesInstanceUID
 		if _, isKnown := series[uid]; !isKnown {
-			series[uid] = d.series[uid].set
+			series[uid] = asciiValues(d.series[uid].set)
 		}
 		if len(study)+len(patient)+len(series[uid]) == 0 {
 			continue
@@ -142,6 +147,16 @@ func (d *description) isSupported(header func(contributor) (CompleteStudy, error
 		}
 	}
 	return len(slices.Concat(append(slices.Collect(maps.Values(series)), study, patient)...)) == 0, nil
+}
+
+func asciiValues(set []byte) (left []byte) {
+	eachAttribute(set, func(a attribute) bool {
+		if !slices.ContainsFunc(a.value, func(c byte) bool { return c > unicode.MaxASCII }) {
+			left = append(left, a.raw...)
+		}
+		return true
+	})
+	return left
 }
 
 // lacking returns the values of set that other does not have.
@@ -177,7 +192,7 @@ func (d *description) commands(uid string, header func(contributor) (CompleteStu
 		if series[c.SeriesInstanceUID] = fill(series[c.SeriesInstanceUID], c.SeriesAttributes); d.describesStudy(s) {
 			study = fill(study, c.StudyAttributes)
 		}
-		if !d.describesPatient(s, &c) {
+		if !d.describesPatient(s, &c) || patient == nil && d.showsID && c.PatientKey.ID == "" {
 			continue
 		}
 		if patient == nil {

@@ -172,6 +172,31 @@ func TestAPatientIDGoesWithItsObject(t *testing.T) {
 	m.wantKeys([]Key{key(dicom.PatientID, "P1")}, nil)
 }
 
+func TestAShownReportKeepsThePatientID(t *testing.T) {
+	m := newMixUp(t, "8", 2)
+	m.wrong.SeriesAttributes = set(t, dicom.Modality, "SR")
+	m.right.PatientKey, m.right.PatientAttributes = PatientKey{}, set(t, dicom.PatientName, "Nord^N", dicom.PatientBirthDate, "19400302")
+	m.add(m.wrong, m.right)
+	m.do(Reject{Removal: m.first(), Reason: ReasonOf("113038")})
+	m.judged(Restore{Removal: m.first()})
+	m.update()
+	m.wantKeys([]Key{key(dicom.PatientID, "P1")}, nil)
+}
+
+func TestAnUpgradeKeepsTheNamesOfARemovedDevice(t *testing.T) {
+	m := newMixUp(t, "7", 1)
+	named := func(name string) []byte {
+		return set(t, dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientName, name, dicom.PatientID, "P1")
+	}
+	m.wrong.PatientAttributes = named("Иванов^Олег")
+	m.add(m.wrong)
+	m.do(editionAt("8"))
+	m.wrong.PatientAttributes = named("¸ÒÐÝÞÒ^¾ÛÕÓ") // the same bytes without the device's character set
+	if got := m.commands(); got != nil {
+		t.Errorf("a sound study changes: %+v", got)
+	}
+}
+
 func TestAnUpgradeMendsOlderStudies(t *testing.T) {
 	m := newMixUp(t, "7", 1)
 	m.add(m.wrong, m.right)

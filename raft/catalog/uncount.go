@@ -80,7 +80,6 @@ func (s *state) dropGone() error {
 		}
 		if !receives {
 			s.studies[uid] = nil
-			s.delete(keyText(tableOutdated, uid))
 			s.delete(append(keyOf(tableOriginal), appendStudyTarget(nil, uid)...))
 			moves, err := s.movesNaming(uid)
 			if err := firstError(err, s.awaitStudies(moves...), s.dropDoubts(uid)); err != nil {
