@@ -36,7 +36,7 @@ type Decision struct {
 	with     []catalog.Correction
 	move     *Decision
 	warnings []string
-	isPlain  bool // the person stays the same, and the instances agree
+	isPlain  bool // the person and the pixel description stay the same, and the instances agree
 }
 
 // Correct applies a correction throughout the ring and returns once the local catalog has it. The

@@ -24,6 +24,14 @@ type revision struct {
 	series         map[string]*change
 	named          []person // by the further versions
 	isSamePerson   bool     // each version describes the person of the served one
+	isRedrawn      bool     // a version reads its pixel data in another way
+}
+
+// pixelDescription has the attributes that turn the bytes of the pixel data into values.
+var pixelDescription = []dicom.Tag{
+	dicom.SamplesPerPixel, dicom.PhotometricInterpretation, dicom.PlanarConfiguration, dicom.NumberOfFrames, dicom.Rows, dicom.Columns,
+	dicom.BitsAllocated, dicom.BitsStored, dicom.HighBit, dicom.PixelRepresentation, dicom.RescaleIntercept, dicom.RescaleSlope,
+	dicom.DoseGridScaling,
 }
 
 // A change is what the further versions say anew about one patient, study or series.
@@ -99,6 +107,9 @@ func (v *revision) read(ctx context.Context) error {
 		}
 		v.isSamePerson = v.isSamePerson && !p.isRenamed && named.PatientKey == p.was.Instance.PatientKey &&
 			(old == named.Traits || rule.Same(old, named.Traits))
+		v.isRedrawn = v.isRedrawn || slices.ContainsFunc(pixelDescription, func(tag dicom.Tag) bool {
+			return shortText(before, tag) != shortText(after, tag)
+		})
 		if p.now.StudyInstanceUID == p.item.StudyInstanceUID { // a moved series says nothing about its new study
 			v.patient.note(catalog.LevelPatient, was.Patient, now.Patient)
 			v.study.note(catalog.LevelStudy, was.Study, now.Study)
@@ -176,7 +187,7 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 		d.warnings = append(d.warnings, "The new values replace those of a rule for the device, and the rule does not apply again. "+
 			"Check them, and use osteon study correct if they need the rule's repair.")
 	}
-	d.isPlain = v.isSamePerson && len(disputed) == 0 && !overrules
+	d.isPlain = v.isSamePerson && !v.isRedrawn && len(disputed) == 0 && !overrules
 	return cmp.Or(err, v.addMove(ctx, d))
 }
 

@@ -45,6 +45,9 @@ func (t *trustee) step(ctx context.Context) error {
 		return !isOpen
 	})
 	for _, uid := range studies {
+		if was := t.seen[uid]; was.isTried && s.cfg.Now().Sub(was.last.At) > trustedFor {
+			continue // any further version comes too late
+		}
 		items, failed := catalog.Resends(ctx, s.catalog, uid)
 		items = slices.DeleteFunc(items, func(item catalog.QCItem) bool { return item.Kind != catalog.QCDigest })
 		if err = cmp.Or(err, failed); len(items) == 0 || len(items) > resentMax {
@@ -98,10 +101,28 @@ func (t *trustee) try(ctx context.Context, r Resend) error {
 		first, err = catalog.FirstArrival(ctx, s.catalog.Reader, study.StudyInstanceUID)
 		d.isPlain = d.isPlain && first.CallingAE == sender
 	}
+	if d.isPlain && err == nil && d.move != nil {
+		d.isPlain, err = keepsPerson(ctx, s, study, d.move)
+	}
 	if d.isPlain && err == nil {
 		_, err = s.Correct(ctx, r.who, d)
 	}
 	return err
+}
+
+// keepsPerson reports whether a study's new description fits both the patient whom it belongs to now and
+// the person whom it came with. A comparison of the two versions does not show that: a curator may have
+// given the study to somebody else, and several small changes can lead to another person.
+func keepsPerson(ctx context.Context, s *Service, study *catalog.Study, move *Decision) (bool, error) {
+	now := catalog.TraitsOf(move.PatientAttributes)
+	if now == catalog.TraitsOf(study.PatientAttributes) {
+		return true, nil
+	}
+	stored, _, err := s.catalog.StudyAsStored(ctx, study.StudyInstanceUID)
+	if err != nil || !catalog.RuleOf(s.catalog).Same(now, catalog.TraitsOf(stored.PatientAttributes)) {
+		return false, decisionError(err)
+	}
+	return true, mover{s}.requireSamePerson(ctx, move)
 }
 
 func hasPixels(in catalog.Instance) bool { return in.PixelOffset > 0 && in.PixelOffset < in.Size }

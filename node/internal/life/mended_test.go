@@ -25,6 +25,7 @@ func TestNothingStaysOfAMistake(t *testing.T) {
 		for i, story := range []func(){
 			w.rejectTheFirstImage, w.moveTheSeriesOfAnotherExam, w.correctTheSideAtTheScanner,
 			w.importAnOlderStrangersStudy, w.answerWithAKnownPatientsID, w.undoWhatWasReplaced, w.scanHalfNames,
+			w.resendAsAnotherPerson, w.resendAsAnotherPicture,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("story %d: %s: %s", i, failed.rule, failed.detail)
@@ -105,6 +106,48 @@ func (w *world) correctTheSideAtTheScanner() {
 	}
 	if got, _ := w.get(p.home.issuer, s); w.isAsked(s) || !strings.Contains(got, "WRIST RIGHT") || !strings.Contains(w.listing(s), "WRIST RIGHT") {
 		fail("queries and files disagree", "the scanner's correction waits: %s", w.listing(s))
+	}
+	file.SetStrings(dicom.PatientName, "ROWAN^RUTH^MARY")
+	w.storeAs(p.home.issuer, file)
+	if time.Sleep(10 * time.Second); w.isAsked(s) || !strings.Contains(w.listing(s), "RUTH^MARY") {
+		fail("queries and files disagree", "the same person's full name waits: %s", w.listing(s))
+	}
+}
+
+// Each version is the same person as the one before it, but the last is not the study's patient.
+func (w *world) resendAsAnotherPerson() {
+	for _, names := range [][]string{
+		{"OSPREY^ISABELLA", "", "HAZEL^HEIDI"},
+		{"OSPREY", "OSPREY^OLIVE"},
+		{"HAZEL^HEIDI", "HAZEL^HEIDI^H"}, // a curator gives the first to the known patient
+	} {
+		p := w.newcomer("OSPREY", "ISABELLA", "19530306")
+		if names[1] != "" {
+			w.scanned(p.home, p.exactly())
+		}
+		s := w.scanned(p.home, description{name: names[0], born: p.born, sex: p.sex})
+		if names[0] == "HAZEL^HEIDI" {
+			w.answer(s, "keep")
+		}
+		for _, name := range names[1:] {
+			w.storeAs(p.home.issuer, image(s.items[0], description{name: name, born: p.born, sex: p.sex}, p.home))
+			time.Sleep(10 * time.Second)
+		}
+		if got := w.listing(s); strings.Contains(got, names[len(names)-1]) || !w.isAsked(s) {
+			fail("a study is filed under another person", "after %q, the study is %s", names, got)
+		}
+	}
+}
+
+func (w *world) resendAsAnotherPicture() {
+	p := w.newcomer("ROWAN", "RUTH", "19630405")
+	s := w.scanned(p.home, p.exactly())
+	file := image(s.items[0], p.exactly(), p.home)
+	file.SetInt(dicom.Rows, 4)
+	file.SetInt(dicom.Columns, 2)
+	w.storeAs(p.home.issuer, file)
+	if time.Sleep(10 * time.Second); !w.isAsked(s) {
+		fail(lost, "the same bytes have replaced the picture of %s without a question", s)
 	}
 }
 
