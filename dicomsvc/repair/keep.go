@@ -40,9 +40,9 @@ func (r *Repairer) withoutWeakening(p *catalog.Pack, moves []place.Move, v *ring
 			return false
 		case n.Live:
 			return true
-		default: // a draining node may only be restarting
+		default: // a draining node may only be restarting, or under maintenance
 			helps := urgent && place.Held(p.Placement, m.To.Node) == 0
-			return n.Draining && r.awayFor(n.ID, v.now) < r.cfg.Policy.Grace && !helps
+			return n.Draining && (n.Paused || r.awayFor(n.ID, v.now) < r.cfg.Policy.Grace) && !helps
 		}
 	}
 	rescues := slices.DeleteFunc(slices.Clone(moves), isPlanned)

@@ -111,8 +111,17 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 	if plan.urgent { // a node that has lost a disk may take a shard on another one
 		holders = left
 	}
+	// Lost shards choose their nodes first, so that a planned move takes no place that they need.
+	var lost, leaving []int
+	for _, i := range slices.Concat(away, soon) {
+		if v.live(left[i].Node) {
+			leaving = append(leaving, i)
+		} else {
+			lost = append(lost, i)
+		}
+	}
 	movesTo := func(nodes []place.Node) []place.Move {
-		moves := place.Moves(p.Geometry, p.Placement, append(away, soon...), nodes, p.ID[:])
+		moves := place.Moves(p.Geometry, p.Placement, slices.Concat(lost, leaving), nodes, p.ID[:])
 		moves = v.worthwhile(p, slices.DeleteFunc(moves, func(m place.Move) bool {
 			return slices.Contains(soon, m.Index) && place.Held(holders, m.To.Node) > 0 // worth no haste
 		}))
@@ -179,9 +188,10 @@ type tally struct {
 func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTotals) error {
 	r, v, status := t.r, t.v, t.status
 	layout, packs := seal.LayoutOf(p), int(weight.Packs)
+	plan := r.plan(p, v)
 	if anew, err := t.weak.IsWeak(ctx, p, layout); err != nil {
 		return err
-	} else if anew {
+	} else if anew && plan.margin+v.mayReturn(p.Placement) >= 0 { // no reseal mends a pack that is lost for good
 		status.Weak += packs
 		status.WeakBytes += weight.ReceivedBytes()
 		if t.blocksReseals {
@@ -189,7 +199,6 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 			status.NoRoomBytes += weight.ShardBytes
 		}
 	}
-	plan := r.plan(p, v)
 	t.missing += packs * plan.missing
 	t.lostEstimated = t.lostEstimated || packs > 1 && plan.missing > 0
 	status.Resting += packs * plan.resting

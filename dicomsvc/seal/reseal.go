@@ -80,7 +80,8 @@ func (r *resealer) expireErrors() {
 	}
 }
 
-// run does what is urgent, and else one study or one part of the search.
+// run does what is urgent, and else one study or one part of the search. A drain waits for the
+// reseals, so they then follow each other for a round.
 func (r *resealer) run(ctx context.Context) error {
 	s := r.sealer
 	now, nodes := s.cfg.Now(), s.cfg.Ring.Nodes()
@@ -117,8 +118,14 @@ func (r *resealer) run(ctx context.Context) error {
 		if done != nil && done.lazy {
 			r.next = s.cfg.Now().Add(resealRest * took)
 		}
-		if err != nil || done == nil || !done.leaves || took.Abs() >= resealRound || s.urgency.isPressed() || !sameNodes(s.cfg.Ring.Nodes(), r.nodes) {
+		if err != nil || !place.IsEmptying(r.nodes) {
 			return err
+		}
+		if done != nil && !done.lazy { // the study's other packs must not wait for a whole new search
+			r.queue = slices.Insert(r.queue, 0, dueStudy{study: study, leaves: true})
+		}
+		if s.cfg.Now().Before(r.next) || took.Abs() >= resealRound || s.urgency.isPressed() || !sameNodes(s.cfg.Ring.Nodes(), r.nodes) {
+			return nil
 		}
 	}
 }

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -205,6 +206,30 @@ func TestDrainResealsBeforeTheNodeIsDrained(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A search of a large archive takes hours, so a study must not need one for each of its packs.
+func TestDrainResealsAllPacksOfAStudyInOneSearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 95, 1, 4, withDefaultWaits(place.SurviveAuto))
+		a1, a4 := s.node("a1").Node(), s.idOf("a4")
+		const packs = 3
+		for i := range packs {
+			o := s.noiseIn("2.25.95", fmt.Sprint("2.25.95.", i+1), 20_000)
+			s.put("a1", o)
+			s.ring.must(a1.Archive().Sealer().SealNow(t.Context(), o.study))
+		}
+		if got := s.placedAt(a4); got != packs {
+			t.Fatalf("a4 has %d shards, want %d", got, packs)
+		}
+		sure(s.change("a1", "a4", "drain", safety.DutyRequest{}))
+		s.ring.Await("the first pack is resealed", func() bool { return s.placedAt(a4) < packs })
+		time.Sleep(10 * time.Second) // less than the pause between two searches
+		if got := s.placedAt(a4); got > 0 {
+			t.Errorf("%d packs wait for another search", got)
+		}
+	})
 }
 
 // The leaving node restarts, and another one stays down. No weaker pack is a way out of either.

@@ -224,6 +224,9 @@ func (du *Duties) addCost(ctx context.Context, id place.NodeID, duty catalog.Dut
 	} else if r.Rewrite.Lacks > 0 {
 		stops = []string{lack(r.Rewrite.Needs, r.Rewrite.Lacks)}
 	}
+	if r.Rewrite != nil && !du.cat.Reached(editionResealFirst) {
+		stops = append(stops, releaseStops(du.member.CheckUpgrade(ctx).Nodes)...)
+	}
 	r.Stops = append(r.Stops, stops...)
 	return err
 }

@@ -5,8 +5,23 @@ import (
 	"slices"
 
 	"osteon/erasure/place"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
+
+// editionResealFirst is the first edition whose nodes reseal a pack in place of a move that weakens it.
+const editionResealFirst = 8
+
+// releaseStops names the nodes that would weaken packs during a drain, because their release is too
+// old. Each node decides for itself which shards it takes.
+func releaseStops(nodes []member.Release) (stops []string) {
+	for _, n := range nodes {
+		if n.Edition > 0 && n.Edition < editionResealFirst {
+			stops = append(stops, fmt.Sprintf("the earlier release on node %s leaves packs weak (upgrade that node first)", n.Node))
+		}
+	}
+	return stops
+}
 
 // brokenPromises names the levels that the nodes in then meet less well than those in before.
 // ring is the level for studies without a rule. Auto stands for what before gives by default.
