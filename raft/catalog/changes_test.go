@@ -133,6 +133,11 @@ func TestFeedForgets(t *testing.T) {
 	if _, _, err := c.Changes(ctx, 0, 10); !errors.Is(err, ErrTooOld) {
 		t.Errorf("behind 0: got %v, want ErrTooOld", err)
 	}
+	for since, want := range []bool{true, false} {
+		if got, err := ChangedSince(ctx, c.Reader, ct(1, 1, 1).studyUID(), uint64(since)); got != want || err != nil {
+			t.Errorf("the study of the forgotten entry has changed since %d: %t, %v", since, got, err)
+		}
+	}
 	if got, last := feed(t, c, 1); len(got) != 2 || last != changesKept+1 {
 		t.Errorf("behind 1: got %q, last %d", got, last)
 	}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -32,7 +33,7 @@ var (
 const (
 	problemQuestion  = "The study, or a part of it, may be another person's. Answer its question in osteon qc list."
 	problemAmbiguous = "Another person has this Patient ID, and the files name no issuer. Give the patient an issuer, and export without --original."
-	problemKept      = "These files have images that the ring has not shown since its restore. Import or delete them."
+	problemKept      = "These files have images that the ring does not show, and may have lost. Import or delete them."
 	problemFailed    = "The last export could not bring this study up to date."
 )
 
@@ -118,6 +119,8 @@ type update struct {
 	tell    func(study, problem string)
 	// isRestored is set if the folder may know more than the ring, whose feed then tells nothing.
 	isRestored bool
+	// isCutOff is set if the node may show images that have not reached the rest of the ring.
+	isCutOff bool
 }
 
 // All writes every study into dir, or brings an earlier export there up to date. It removes only
@@ -154,16 +157,20 @@ func All(ctx context.Context, from Source, r export.Request, dir string, tell fu
 
 func (u *update) run(ctx context.Context, at export.Position) error {
 	now := state{Version: 1, Ring: at.Ring, Life: at.Life, Change: at.Change, Options: optionsOf(u.request)}
-	last := state{Version: 1, Ring: now.Ring, Options: now.Options}
+	var last state
 	text, err := u.root.ReadFile(stateName)
 	if err == nil {
 		if text, err = textfile.Decode(text); err == nil {
 			err = json.Unmarshal(text, &last)
 		}
+	} else if errors.Is(err, fs.ErrNotExist) {
+		last, err = state{Version: 1, Ring: now.Ring, Options: now.Options}, nil
 	}
 	switch {
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	case err != nil:
 		return fmt.Errorf("%s cannot be read: %w; put it back, or delete it to have every study compared", stateName, err)
+	case last.Version == 0:
+		return fmt.Errorf("%w: osteon did not write its %s; move that file away, or name a new directory", ErrOtherFolder, stateName)
 	case last.Version != now.Version:
 		return fmt.Errorf("%w: a later release has made it; use that release", ErrOtherFolder)
 	case last.Ring != now.Ring:
@@ -180,8 +187,13 @@ func (u *update) run(ctx context.Context, at export.Position) error {
 	if len(u.lines) == 0 {
 		last = now
 	}
-	u.isRestored = last.Life != now.Life || last.Change > now.Change
-	if err = u.record(last); err == nil {
+	if info, missing := u.root.Stat(stateName); missing == nil && len(u.lines) > 0 {
+		u.checked = info.ModTime()
+	} else {
+		err = u.record(last)
+	}
+	u.isRestored, u.isCutOff = last.Life != now.Life || last.Change > now.Change, at.InDoubt && !at.IsCurrent
+	if err == nil {
 		err = u.studies(ctx, last.Change)
 	}
 	// The number advances last, so that a run after an interruption looks at the same changes again.
@@ -222,7 +234,7 @@ func (u *update) studies(ctx context.Context, since uint64) error {
 			return nil
 		}
 		e.Keep = e.Keep || u.isRestored
-		e, err := u.replace(e, entry{Name: e.Name}, nil)
+		e, err := u.replace(e, entry{Name: e.Name})
 		u.count(e.Study, e)
 		return err
 	})
@@ -254,7 +266,7 @@ func (u *update) study(ctx context.Context, l export.Listed) error {
 	// The entry may have changed. It must not pass for current when the feed's number advances.
 	now, failed := u.get(name)
 	if failed == nil {
-		now.Basis, now.Keep, now.Problem = "", old.Keep, problemFailed
+		now.Sum, now.Keep, now.Problem = "", old.Keep, problemFailed
 		failed = u.put(now)
 	}
 	if failed != nil {
@@ -277,7 +289,7 @@ func (u *update) count(study string, e entry) {
 
 // refresh fetches a study unless the folder has it as the ring does, and returns its entry.
 func (u *update) refresh(ctx context.Context, l export.Listed, old entry) (entry, error) {
-	mayStay := old.Sum != "" && !l.Verdict.IsPart() && !l.InQuestion && len(u.present(old)) == len(old.Files)
+	mayStay := old.Sum != "" && !l.Verdict.IsPart() && !l.InQuestion && !slices.ContainsFunc(old.Files, u.isChanged)
 	if mayStay && old.Basis == l.Basis && !l.Changed && !old.Keep && old.Problem == "" {
 		u.There++
 		return old, nil
@@ -288,14 +300,14 @@ func (u *update) refresh(ctx context.Context, l export.Listed, old entry) (entry
 	if err != nil {
 		return old, err
 	}
-	next := entry{Name: old.Name, Study: plainUID(l.Name), Basis: l.Basis, Sum: l.Basis + rev.Sum}
+	next := entry{Name: old.Name, Study: plainUID(l.Name), Basis: l.Basis, Sum: l.Basis + rev.Sum, Keep: u.isCutOff && l.Changed}
 	if rev.IsAmbiguous {
 		next.Problem = problemAmbiguous
 	}
 	switch {
 	case rev.Sum == "":
 		u.Hidden++
-		return u.replace(old, entry{Name: old.Name}, nil)
+		return u.replace(old, entry{Name: old.Name})
 	case mayStay && old.Sum == next.Sum:
 		u.There++
 		next.Files, next.HeldBack = old.Files, old.HeldBack
@@ -324,11 +336,10 @@ func (u *update) refresh(ctx context.Context, l export.Listed, old entry) (entry
 		u.HeldBack[l.Study] = append(u.HeldBack[l.Study], object)
 		u.tell(l.Study, fmt.Sprint("held back: ", object))
 	}
-	var contents map[string]bool
-	if next.Files, contents, err = u.staged(old.Name); err != nil {
+	if next.Files, err = u.staged(old.Name); err != nil {
 		return old, err
 	}
-	if next, err = u.replace(old, next, contents); err == nil && !next.Keep && done.Files > 0 {
+	if next, err = u.replace(old, next); err == nil && next.Problem != problemKept && done.Files > 0 {
 		u.Studies, u.Files, u.Unchecked = u.Studies+1, u.Files+done.Files, u.Unchecked+done.Unchecked
 	}
 	return next, err
@@ -336,20 +347,20 @@ func (u *update) refresh(ctx context.Context, l export.Listed, old entry) (entry
 
 // replace is swap, unless the folder may then lose the last copy of an image. It returns the entry
 // that is in force.
-func (u *update) replace(old, next entry, contents map[string]bool) (entry, error) {
-	if old.Keep && !covers(next.Files, u.present(old)) {
+func (u *update) replace(old, next entry) (entry, error) {
+	if old.Keep && !u.covers(next.Files, old.Files) {
 		old.Basis, old.Problem = "", problemKept
 		return old, u.put(old)
 	}
-	err := u.swap(old, next, contents)
+	err := u.swap(old, next)
 	if len(next.Files) == 0 && len(old.Files) > 0 && err == nil {
 		u.Removed++
 	}
 	return next, err
 }
 
-// covers reports whether some files have all instances of others.
-func covers(files, others []file) bool {
+// covers reports whether some files have all instances of those others that still exist.
+func (u *update) covers(files, others []file) bool {
 	has := map[string]bool{}
 	for _, f := range files {
 		for uid := range strings.FieldsSeq(f.Instances) {
@@ -358,7 +369,7 @@ func covers(files, others []file) bool {
 	}
 	for _, f := range others {
 		for uid := range strings.FieldsSeq(f.Instances) {
-			if !has[uid] {
+			if !has[uid] && u.has(f.Name) {
 				return false
 			}
 		}

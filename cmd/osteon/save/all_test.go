@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/verdict"
 	"osteon/node/config"
+	"osteon/raft/catalog"
 )
 
 const (
@@ -97,10 +98,37 @@ func TestAnExportRestoresItsOwnFilesAndKeepsTheUsers(t *testing.T) {
 	})
 }
 
+func TestAnExportDestroysNoFileThatItDidNotWrite(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.write(stateName, `{"notes": "mine"}`)
+		if _, err := w.try(); !errors.Is(err, ErrOtherFolder) || w.read(stateName) != `{"notes": "mine"}` {
+			w.Fatalf("the user's %s: %v", stateName, err)
+		}
+		w.dir = w.TempDir()
+		w.three()
+		image := w.read("2.25.2/00000001.dcm")
+		w.dir = w.TempDir()
+		w.write("2.25.2/00000009.dcm", image)
+		w.export(1, "2.25.1", "2.25.2", "2.25.3")
+		if w.read("set-aside/2.25.2/00000009.dcm") != image {
+			w.Error("the user's copy of an image has changed")
+		}
+	})
+}
+
+func TestAnExportRewritesAnEditedFileOfTheSameSize(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.three()
+		w.write("2.25.2/00000001.dcm", strings.Replace(w.read("2.25.2/00000001.dcm"), "ANN", "EVE", 1))
+		w.export(0, "2.25.2")
+	})
+}
+
 func TestAnExportTakesOverAFolderWithoutAManifest(t *testing.T) {
 	for format, want := range map[export.Format]string{
-		export.Files: "2.25.1/1.dcm 2.25.1/2.dcm 2.25.1/3.dcm 2.25.2/1.dcm 2.25.3/1.dcm 2.25.4/1.dcm set-aside/2.25.2/1.dcm",
-		export.ZIP:   "2.25.1.zip 2.25.2.zip 2.25.3.zip 2.25.4.zip set-aside/2.25.1.zip set-aside/2.25.2.zip",
+		export.Files: "2.25.1/1.dcm 2.25.1/2.dcm 2.25.1/3.dcm 2.25.2/1.dcm 2.25.3/1.dcm 2.25.4/1.dcm " +
+			"set-aside/2.25.1/1.dcm set-aside/2.25.1/2.dcm set-aside/2.25.2/1.dcm",
+		export.ZIP: "2.25.1.zip 2.25.2.zip 2.25.3.zip 2.25.4.zip set-aside/2.25.1.zip set-aside/2.25.2.zip",
 	} {
 		inWorld(t, func(w *world) {
 			w.request.Format = format
@@ -116,6 +144,7 @@ func TestAnExportTakesOverAFolderWithoutAManifest(t *testing.T) {
 				w.Errorf("%s: %+v, want files set aside, and one study that nobody lists", format, r)
 			}
 			w.wantFiles(want)
+			w.export(2)
 		})
 	}
 }
@@ -163,7 +192,8 @@ func TestAFailedStudyIsFetchedAgain(t *testing.T) {
 func TestAnExportSurvivesASpreadsheet(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.three()
-		rows, text := w.rows(), "\ufeff"
+		rows, text := w.rows(), "\ufeffExport of May;;\r\n;;\r\n"
+		rows[0][0] = "File "
 		for _, i := range []int{0, 2, 4, 1, 3} {
 			slices.Reverse(rows[i])
 			text += `"` + strings.ReplaceAll(strings.Join(rows[i], `";"`), "/", `\`) + "\"\r\n"
@@ -180,9 +210,11 @@ func TestAnExportSurvivesASpreadsheet(t *testing.T) {
 
 		w.write(manifestName, strings.Replace(w.read(manifestName), ",2.25.2,", ",25.02.2002,", 1))
 		w.export(0, "2.25.2")
-		w.write(manifestName, "PK\x03\x04")
-		if _, err := w.try(); err == nil || !strings.Contains(err.Error(), "manifest.csv cannot be read") {
-			w.Errorf("a manifest in another format: %v", err)
+		for _, other := range []string{"PK\x03\x04", "document,revision\ncontract,2\n"} {
+			w.write(manifestName, other)
+			if _, err := w.try(); err == nil || !strings.Contains(err.Error(), "manifest.csv cannot be read") || w.read(manifestName) != other {
+				w.Errorf("the manifest %q: %v", other, err)
+			}
 		}
 	})
 }
@@ -291,24 +323,18 @@ func TestNoTwoPeopleLeaveUnderOneID(t *testing.T) {
 
 func TestAPartIsWrittenAndFetchedAgain(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.ring.Join("b1", "b")
-		w.ring.Join("b2", "b")
-		w.ring.Join("a2", "a")
-		far := w.ring.Join("a3", "a")
-		w.ring.AwaitReady()
-		near := w.archive
+		w.twoSites()
 		w.store("2.25.1", 1, ann)
-		w.archive = w.ring.Node("b1").Node().Archive()
+		w.use("b1")
 		w.store("2.25.2", 1, bob)
-		island := w.archive
-		w.archive = near
+		w.use("a1")
 		w.export(0, "2.25.1", "2.25.2")
 
 		w.ring.Net.Split("b1", "b2")
 		time.Sleep(time.Minute)
-		w.archive = island
+		w.use("b1")
 		w.put("2.25.2", 2, bob)
-		w.archive = near
+		w.use("a1")
 		if r := w.export(2, "2.25.2"); r.There != 1 || !r.InDoubt || !strings.HasPrefix(w.problems, "2.25.2: "+verdict.Verdict{InDoubt: true}.Error()) {
 			w.Errorf("%+v\n%s", r, w.problems)
 		}
@@ -316,9 +342,47 @@ func TestAPartIsWrittenAndFetchedAgain(t *testing.T) {
 
 		w.ring.Net.Heal()
 		time.Sleep(2 * time.Minute)
-		far.Kill() // one node hides nothing
+		w.ring.Node("a3").Kill() // one node hides nothing
 		time.Sleep(time.Minute)
 		w.export(0, "2.25.2")
 		w.wantFiles("2.25.1/1.dcm 2.25.2/1.dcm 2.25.2/2.dcm")
+	})
+}
+
+func TestAnExportKeepsWhatOnlyAnIslandHad(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.twoSites()
+		w.ring.Net.Split("b1", "b2")
+		time.Sleep(time.Minute)
+		w.use("b1")
+		w.put("2.25.1", 1, ann)
+		if r, err := w.try(); err != nil || r.Studies != 1 {
+			w.Fatalf("on the island: %+v, %v", r, err)
+		}
+		w.use("a1")
+		if r := w.export(2); r.Removed != 0 || w.problems != "2.25.1: "+problemKept+"\n" {
+			w.Errorf("at the other site: %+v\n%s", r, w.problems)
+		}
+		w.ring.Net.Heal()
+		time.Sleep(2 * time.Minute)
+		_, err := w.try()
+		w.must(err)
+		w.wantFiles("2.25.1/1.dcm")
+		w.reject("2.25.1")
+		w.export(0)
+		w.wantFiles("")
+	})
+}
+
+func TestAPatientsDiscHasAStudyThatAnotherNodeHasJustStored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.twoSites()
+		w.store("2.25.1", 1, ann)
+		w.use("b1")
+		w.put("2.25.2", 1, ann)
+		w.use("a1")
+		if studies, err := w.exports.StudiesOf(w.Context(), officer, catalog.PatientKey{ID: "A"}); len(studies) != 2 {
+			w.Errorf("got %q, %v; want both studies", studies, err)
+		}
 	})
 }

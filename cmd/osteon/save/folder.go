@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 )
@@ -44,6 +45,8 @@ func isStudy(name string) bool { return studyOf(name) != "" || studyOf(name+"/DI
 type folder struct {
 	root *os.Root
 	*manifest
+	// checked is when the last run ended, by the clock of the file system.
+	checked time.Time
 }
 
 // exported returns the files of a study below dir that are named like those of an export.
@@ -108,30 +111,45 @@ var oddInUID = regexp.MustCompile(`[^0-9A-Za-z.]`)
 // plainUID keeps a spreadsheet from taking a malformed UID for a formula.
 func plainUID(uid string) string { return oddInUID.ReplaceAllLiteralString(uid, "_") }
 
-// present returns the files of an entry that exist with their size.
-func (f folder) present(e entry) []file {
-	return slices.DeleteFunc(slices.Clone(e.Files), func(listed file) bool {
-		info, err := f.root.Lstat(listed.Name)
-		return err != nil || !info.Mode().IsRegular() || info.Size() != listed.Bytes
-	})
-}
-
-// staged describes the files of a study in stageDir, and returns their contents too.
-func (f folder) staged(study string) (files []file, contents map[string]bool, _ error) {
-	names, err := f.exported(stageDir, study)
-	contents = map[string]bool{}
-	for _, name := range names {
-		d, content, err := f.describe(stageDir, name)
-		if err != nil {
-			return nil, nil, err
-		}
-		files, contents[content] = append(files, d), true
+// isChanged reports whether a listed file is gone or differs. It reads only a file that was written
+// after the last run.
+func (f folder) isChanged(listed file) bool {
+	info, err := f.root.Lstat(listed.Name)
+	if err != nil || !info.Mode().IsRegular() || info.Size() != listed.Bytes {
+		return true
+	} else if info.ModTime().Before(f.checked) {
+		return false
 	}
-	return files, contents, err
+	now, _, err := f.describe(".", listed.Name)
+	return err != nil || now.SHA256 != listed.SHA256
 }
 
-// swap replaces the files of old with those of next, which wait in stageDir and have the contents.
-func (f folder) swap(old, next entry, contents map[string]bool) error {
+// staged describes the files of a study in stageDir.
+func (f folder) staged(study string) (files []file, _ error) {
+	names, err := f.exported(stageDir, study)
+	for _, name := range names {
+		d, _, err := f.describe(stageDir, name)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, d)
+	}
+	return files, err
+}
+
+// twinOf returns the file that has the name and the content of a staged one, if there is one.
+func (f folder) twinOf(name string) (_ file, exists bool) {
+	if info, err := f.root.Lstat(name); err != nil || !info.Mode().IsRegular() {
+		return file{}, false
+	}
+	twin, has, err1 := f.describe(".", name)
+	_, wanted, err2 := f.describe(stageDir, name)
+	return twin, err1 == nil && err2 == nil && has == wanted
+}
+
+// swap replaces the files of old with those of next, which wait in stageDir. It removes no other
+// file. One that is in the way stays if it has the right content, and is set aside otherwise.
+func (f folder) swap(old, next entry) error {
 	var others []string // files of the user, or of an export without a manifest
 	if len(old.Files) == 0 {
 		var err error
@@ -139,17 +157,21 @@ func (f folder) swap(old, next entry, contents map[string]bool) error {
 			return err
 		}
 	}
-	isListed, both := map[string]bool{}, entry{Name: next.Name, Study: cmp.Or(next.Study, old.Study), Files: slices.Clone(old.Files), Keep: old.Keep}
+	isListed, stays := map[string]bool{}, map[string]bool{}
+	both := entry{Name: next.Name, Study: cmp.Or(next.Study, old.Study), Files: slices.Clone(old.Files), Keep: old.Keep}
 	for _, listed := range old.Files {
 		isListed[listed.Name] = true
 	}
-	for _, added := range next.Files {
-		if !isListed[added.Name] {
-			others, both.Files = append(others, added.Name), append(both.Files, added)
+	for i, added := range next.Files {
+		if isListed[added.Name] {
+			continue
+		} else if twin, exists := f.twinOf(added.Name); exists {
+			next.Files[i], stays[added.Name] = twin, true
 		}
+		others, both.Files = append(others, added.Name), append(both.Files, next.Files[i])
 	}
-	for _, name := range others {
-		if err := f.setAside(name, contents); err != nil {
+	for _, name := range slices.DeleteFunc(others, func(name string) bool { return stays[name] }) {
+		if err := f.setAside(name); err != nil {
 			return err
 		}
 	}
@@ -163,23 +185,21 @@ func (f folder) swap(old, next entry, contents map[string]bool) error {
 		}
 	}
 	for _, added := range next.Files {
-		if err := f.move(path.Join(stageDir, added.Name), added.Name); err != nil {
+		if stays[added.Name] {
+			continue
+		} else if err := f.move(path.Join(stageDir, added.Name), added.Name); err != nil {
 			return err
 		}
 	}
 	return f.put(next)
 }
 
-// setAside takes a file out of the way, if it exists. One that has one of the contents is about to
-// be written again, so it needs no second copy.
-func (f folder) setAside(name string, contents map[string]bool) error {
+// setAside takes a file out of the way, if it exists.
+func (f folder) setAside(name string) error {
 	if _, err := f.root.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
-	}
-	if _, content, err := f.describe(".", name); err == nil && contents[content] {
-		return f.remove(name)
 	}
 	to := path.Join(asideDir, name)
 	for n := 2; f.has(to); n++ {

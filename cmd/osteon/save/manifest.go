@@ -35,7 +35,7 @@ type entry struct {
 	// Basis and Sum are those of export.Listed and export.Revision. An empty Basis has the next run
 	// compare the Sum, and an empty Sum has it fetch the study.
 	Basis, Sum string
-	// Keep is set while the files may have images that a restored ring has lost.
+	// Keep is set while the files may have images that the ring has lost, or has not got from an island.
 	Keep     bool
 	HeldBack int
 	Problem  string
@@ -187,18 +187,21 @@ func (m *manifest) readCSV() error {
 		return fmt.Errorf("%s cannot be read: %w; put it back, or move it away to have every study compared", manifestName, why)
 	}
 	text := bufio.NewReader(textfile.NewReader(f))
-	head, _ := text.ReadString('\n') // an error comes again below
-	if strings.HasPrefix(head, "sep=") {
-		head, _ = text.ReadString('\n')
+	var head string
+	for !strings.Contains(head, "sha256") || !strings.Contains(head, "revision") { // a title may come first
+		if err == io.EOF {
+			return unreadable(errors.New("it lacks the column sha256 or revision"))
+		} else if err != nil {
+			return unreadable(err)
+		}
+		head, err = text.ReadString('\n')
+		head = strings.ToLower(strings.ReplaceAll(head, " ", ""))
 	}
 	in := csv.NewReader(io.MultiReader(strings.NewReader(head), text))
 	if in.FieldsPerRecord, in.LazyQuotes = -1, true; strings.ContainsAny(head, ",;\t") {
 		in.Comma = rune(head[strings.IndexAny(head, ",;\t")])
 	}
 	names, err := in.Read()
-	if err == nil && !slices.Contains(names, "revision") {
-		err = errors.New("it has no column revision")
-	}
 	var e entry
 	flush := func() error {
 		if at, isListed := m.lines[m.key(e.Name)]; isListed {

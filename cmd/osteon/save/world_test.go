@@ -55,9 +55,26 @@ func inWorld(t *testing.T, test func(*world)) {
 
 func (w *world) found(seed uint64) {
 	w.ring = nodetest.New(w.T, nodetest.Config{Seed: seed})
-	w.archive = w.ring.Found("a1", "a").Node().Archive()
+	w.ring.Found("a1", "a")
 	w.ring.AwaitReady()
-	w.exports = export.New(export.Config{Query: w.archive.Queries(), Retrieve: w.archive.Retrieval(), Now: time.Now})
+	w.use("a1")
+}
+
+// use makes a node the one that stores and exports.
+func (w *world) use(node string) {
+	w.archive = w.ring.Node(node).Node().Archive()
+	alone := func(_ context.Context, p catalog.PatientKey) ([]catalog.PatientKey, error) {
+		return []catalog.PatientKey{p}, nil
+	}
+	w.exports = export.New(export.Config{Query: w.archive.Queries(), Retrieve: w.archive.Retrieval(), Linked: alone, Now: time.Now})
+}
+
+func (w *world) twoSites() {
+	w.ring.Join("b1", "b")
+	w.ring.Join("b2", "b")
+	w.ring.Join("a2", "a")
+	w.ring.Join("a3", "a")
+	w.ring.AwaitReady()
 }
 
 func (w *world) must(err error) {
