@@ -78,8 +78,10 @@ func TestExportsNameTheIssuer(t *testing.T) {
 		t.Errorf("with the issuer: %q", got)
 	}
 
-	if got := file(study+"/files", image); !strings.Contains(got, "SÜD") {
-		t.Errorf("two hospitals have the ID now, and a file names no issuer: %q", got)
+	for _, path := range zips {
+		if got := file(path, image); !strings.Contains(got, "SÜD") {
+			t.Errorf("%s: two hospitals have the ID now, and a file names no issuer: %q", path, got)
+		}
 	}
 	_, disc := askWith(t, n, token, "GET", "/api/v1/disc?studies=2.25.2", "")
 	if got := unpacked(t, []byte(disc))[image]; !strings.Contains(got, "NORTH") {

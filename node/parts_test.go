@@ -150,7 +150,9 @@ func TestEveryArchiveOfAPartSaysSo(t *testing.T) {
 	check(at+"zip", secret, line)
 	check(at+"zip?study=2.25.1", secret, "")
 
+	outdated := batch(both)
 	c.must(nil, c.client.Delete(t.Context(), "2.25.2", admin.RemovalRequest{Force: true, Reason: "test"}))
+	check(base+api+outdated+"/zip", token, "Study 0002 is missing")
 	store("2.25.4", "ROE^ANN", "19500203", "aa")
 	store("2.25.3", "HAZEL^HUGO", "19800506", "aa")
 	b, leftOut := batch(`"disc":true,"studies":["2.25.1","2.25.3","2.25.4"]`), verdict.Verdict{LeftOut: 1}.Error()

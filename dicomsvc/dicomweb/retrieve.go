@@ -164,9 +164,12 @@ func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 // sendInstances writes every instance as a PS3.10 file to where next says.
 func (s *Server) sendInstances(r *request, p *plan, next func(in *retrieve.Instance, form offer, size int64) (io.Writer, error)) error {
 	var failed error
-	sel := r.judged()
+	sel, issuers := r.judged(), s.archive.Issuers()
 	found := func(yield func(*retrieve.Instance) bool) {
 		for in, err := range verdict.Aside(s.archive.Instances(r.Context(), r.who, sel)) {
+			if p.zip && !sel.Original && err == nil {
+				in, err = issuers.Apart(r.Context(), r.who, in)
+			}
 			if failed = err; err != nil || !yield(in) {
 				return
 			}

@@ -74,8 +74,8 @@ func (s *Server) writeDisc(r *request, v *Viewer, set *export.FileSet) (err erro
 		}
 	}
 	disc := &export.Disc{
-		Verdicts: verdicts,
-		Codecs:   s.cfg.Codecs, Issuers: s.archive.Issuers(), Painters: s.largeFrames,
+		By: r.who, Verdicts: verdicts,
+		Codecs: s.cfg.Codecs, Issuers: s.archive.Issuers(), Painters: s.largeFrames,
 		Instances: verdict.Aside(s.archive.Instances(access.Undisclosed(ctx), r.who, r.judged())),
 		Headers:   verdict.Aside(s.archive.Headers(ctx, r.who, r.judged())),
 		Open:      func(in *retrieve.Instance) (export.Object, error) { return s.archive.Open(ctx, r.who, in) },

@@ -175,7 +175,7 @@ func TestABatchIsDownloaded(t *testing.T) {
 		w.awaitBatch(plain, `"ready"`, `"waiting":2`)
 		w.ask(officer, 400, "GET "+plain+"/zip?part=2")
 		for _, b := range []string{plain, clean} {
-			out := w.ask(officer, 200, "GET "+b+"/zip")
+			out := w.ask(officer, 206, "GET "+b+"/zip")
 			files, err := zip.NewReader(bytes.NewReader(out.Body.Bytes()), int64(out.Body.Len()))
 			w.must(err)
 			text := fmt.Sprint(out.Header(), out.Body)

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 	"osteon/dicomsvc/verdict"
+	"osteon/raft/catalog"
 )
 
 // The files and folders of a disc, besides the DICOMDIR and the folder DICOM.
@@ -46,6 +47,7 @@ type Object interface {
 // A Disc is one file set after the IHE profile Portable Data for Imaging. Besides the DICOM files it
 // has a page with the reports and previews, which needs neither a network nor a viewer.
 type Disc struct {
+	By catalog.Principal
 	// Instances and Headers yield the same objects, patient by patient and study by study.
 	Instances iter.Seq2[*retrieve.Instance, error]
 	Headers   iter.Seq2[*retrieve.Described, error]
@@ -101,7 +103,11 @@ func (p *discPage) add(ctx context.Context, found *retrieve.Described) error {
 	if err != nil {
 		return err
 	}
-	o, err := p.Open(in)
+	named, err := p.Issuers.Apart(ctx, p.By, in)
+	if err != nil {
+		return err
+	}
+	o, err := p.Open(named)
 	if err != nil {
 		return err
 	}

@@ -122,12 +122,6 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 		if err := j.checkIssuer(ctx, r); err != nil {
 			return err
 		}
-	} else if !r.Original && r.Profile == "" {
-		shared, err := j.Query.SharedID(ctx, r.Study)
-		if err != nil {
-			return err
-		}
-		r.WithIssuer = shared.IsShared
 	}
 	j.uid, j.verdict = r.Study, cmp.Or(r.Verdict, new(verdict.Verdict))
 	if r.Profile != "" {
@@ -150,7 +144,9 @@ func (j *job) run(ctx context.Context, r Request, named func(uid string)) error 
 			err = j.check()
 		}
 		if err == nil && r.WithIssuer {
-			in, err = j.withIssuer(ctx, in)
+			in, err = j.issuers.Written(ctx, j.by, in)
+		} else if err == nil && !r.Original && r.Profile == "" {
+			in, err = j.issuers.Apart(ctx, j.by, in)
 		}
 		if err == nil {
 			found, err = true, j.add(ctx, in)

@@ -7,7 +7,6 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/query"
-	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/verdict"
 )
 
@@ -29,17 +28,4 @@ func (j *job) checkIssuer(ctx context.Context, r Request) error {
 		}
 	}
 	return nil
-}
-
-// withIssuer returns an instance whose header names its patient's issuer, if there is one.
-func (j *job) withIssuer(ctx context.Context, in *retrieve.Instance) (*retrieve.Instance, error) {
-	header, err := j.Retrieve.Header(ctx, j.by, in)
-	if err != nil {
-		return nil, err
-	}
-	issuer, err := j.issuers.Missing(ctx, in, header)
-	if issuer == "" {
-		return in, err
-	}
-	return j.Retrieve.WithIssuer(in, issuer)
 }

@@ -125,6 +125,11 @@ func (s *Service) StudiesOf(ctx context.Context, by catalog.Principal, patient c
 		return nil, err
 	}
 	for _, key := range person {
+		// A listing waits for the studies that other nodes have acknowledged, and a search does not.
+		all := query.Selection{PatientIDs: []string{key.ID}, Issuer: key.Issuer}
+		if _, err := VerdictOn(s.cfg.Query.Instances(access.Undisclosed(ctx), by, all)); err != nil {
+			return nil, err
+		}
 		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 		for m, err := range verdict.Aside(s.cfg.Query.Search(access.Undisclosed(ctx), by, q)) {
 			if err != nil {
@@ -156,18 +161,14 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 	}
 	named(name)
 	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, ForPatient: true, Content: cmp.Or(content, access.ContentFinal)}
-	verdicts, sharesID := map[string]verdict.Verdict{}, map[string]bool{}
+	verdicts := map[string]verdict.Verdict{}
 	for _, uid := range r.Studies {
 		v := verdict.Verdict{LeftOut: 1}
 		if slices.Contains(studies, uid) {
 			if verdicts[uid], err = VerdictOn(s.cfg.Query.Instances(access.Undisclosed(ctx), by, query.Selection{StudyInstanceUIDs: []string{uid}})); err != nil {
 				return err
 			}
-			shared, err := s.cfg.Query.SharedID(ctx, uid)
-			if err != nil {
-				return err
-			}
-			v, sharesID[uid] = verdicts[uid], shared.IsShared
+			v = verdicts[uid]
 		} else {
 			verdicts[""] = v // the disc must not name another person's study
 		}
@@ -176,18 +177,12 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 		}
 	}
 	all.Judged = new(verdict.Verdict)
-	j := &job{Config: s.cfg, by: by, issuers: s.cfg.Query.Issuers()}
 	disc := &Disc{
-		Verdicts:  verdicts,
+		By: by, Verdicts: verdicts,
 		Instances: verdict.Aside(s.cfg.Query.Instances(access.Undisclosed(ctx), by, all)), Headers: s.discHeaders(ctx, by, all, r.Check),
-		Issuers: j.issuers, Codecs: s.cfg.Codecs(), Painters: s.painters, Chosen: len(studies), Language: r.Language,
+		Issuers: s.cfg.Query.Issuers(), Codecs: s.cfg.Codecs(), Painters: s.painters, Chosen: len(studies), Language: r.Language,
 		Frames: func(in *retrieve.Instance) (*dicom.FrameTable, error) { return s.cfg.Retrieve.Frames(ctx, by, in) },
-		Open: func(in *retrieve.Instance) (_ Object, err error) {
-			if sharesID[in.ShownIn()] {
-				if in, err = j.withIssuer(ctx, in); err != nil {
-					return nil, err
-				}
-			}
+		Open: func(in *retrieve.Instance) (Object, error) {
 			o, err := s.cfg.Retrieve.Open(ctx, by, in)
 			if err == nil {
 				o.RequireHash()

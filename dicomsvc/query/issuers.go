@@ -15,6 +15,9 @@ import (
 type Issuers struct {
 	service *Service
 	study   *catalog.Study // of the latest instance
+
+	asked  string // the study that shared is about
+	shared catalog.SharedID
 }
 
 // Issuers returns an Issuers for one call.
@@ -63,4 +66,32 @@ func (i *Issuers) Complete(ctx context.Context, in *retrieve.Instance, header *d
 		header.SetStrings(dicom.IssuerOfPatientID, issuer)
 	}
 	return header, err
+}
+
+// Written returns an instance whose file names its patient's issuer, if there is one.
+func (i *Issuers) Written(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (*retrieve.Instance, error) {
+	f := i.service.finder
+	header, err := f.source.Header(f.source.For(retrieve.Glance(ctx), p, f.guard.IsBulk(p)), in, dicom.LeanLimits)
+	if err != nil {
+		return nil, err
+	}
+	issuer, err := i.Missing(ctx, in, header)
+	if issuer == "" {
+		return in, err
+	}
+	return retrieve.WithIssuer(f.source, in, issuer)
+}
+
+// Apart is Written if a patient of another issuer has the same ID. Otherwise the file keeps its bytes.
+func (i *Issuers) Apart(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (_ *retrieve.Instance, err error) {
+	if study := in.ShownIn(); study != i.asked {
+		if i.shared, err = i.service.SharedID(ctx, study); err != nil {
+			return nil, err
+		}
+		i.asked = study
+	}
+	if !i.shared.IsShared {
+		return in, nil
+	}
+	return i.Written(ctx, p, in)
 }

@@ -8,8 +8,8 @@ import (
 
 // WithIssuer returns a copy of an instance that is served with an Issuer of Patient ID, as if a
 // correction had added it.
-func (s *Service) WithIssuer(in *Instance, issuer string) (*Instance, error) {
-	correction, change := s.source.correctionOf(in)
+func WithIssuer(src *Source, in *Instance, issuer string) (*Instance, error) {
+	correction, change := src.correctionOf(in)
 	patient, err := dicom.Decode(change.PatientAttributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
 	if err != nil {
 		return nil, err

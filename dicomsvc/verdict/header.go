@@ -49,6 +49,8 @@ func OfHeader(h http.Header) (v Verdict) {
 			v.Resent = true
 		case CodeLeftOut:
 			v.LeftOut = 1
+		case CodeFailed:
+			v.Failed = true
 		case CodeUnread:
 			v.Unread = true
 		case CodeStale:

@@ -37,6 +37,8 @@ type Verdict struct {
 	Resent bool `json:"resent,omitempty"`
 	// LeftOut counts the studies that were left out because they may be another person's.
 	LeftOut int `json:"left_out,omitempty"`
+	// Failed is set if the ZIP of a batch lacks studies that have failed.
+	Failed bool `json:"failed,omitempty"`
 	// Unread is set if matches lack attributes that were asked for. That makes no part.
 	Unread bool `json:"unread,omitempty"`
 	// Behind is for how long the node may have missed the ring's changes, if that is long enough to
@@ -46,7 +48,7 @@ type Verdict struct {
 
 // IsPart reports whether the answer must not end as a success.
 func (v Verdict) IsPart() bool {
-	return v.InDoubt || v.Missing > 0 || v.Uncopied || v.Resent || v.LeftOut > 0
+	return v.InDoubt || v.Missing > 0 || v.Uncopied || v.Resent || v.LeftOut > 0 || v.Failed
 }
 
 // IsPlain reports whether there is nothing to say about the answer.
@@ -59,7 +61,7 @@ func (v *Verdict) Add(other Verdict) {
 		InDoubt: v.InDoubt || other.InDoubt, Missing: max(v.Missing, other.Missing),
 		Uncopied: v.Uncopied || other.Uncopied, Resent: v.Resent || other.Resent,
 		LeftOut: max(v.LeftOut, other.LeftOut), Unread: v.Unread || other.Unread,
-		Behind: max(v.Behind, other.Behind),
+		Failed: v.Failed || other.Failed, Behind: max(v.Behind, other.Behind),
 	}
 }
 
@@ -70,6 +72,7 @@ const (
 	CodeUncopied = "incomplete"
 	CodeResent   = "newer-version-waits"
 	CodeLeftOut  = "study-left-out"
+	CodeFailed   = "studies-failed"
 	CodeUnread   = "attributes-left-out"
 	CodeStale    = "stale"
 )
@@ -98,6 +101,7 @@ func (v Verdict) Reasons() (reasons []Reason) {
 		"A device has sent this study again with changes. You get the earlier version until a curator decides.")
 	add(v.LeftOut > 0, CodeLeftOut, "left out a study that may be another person's; ask a curator",
 		"A study was left out, because it may be another person's. Ask a curator.")
+	add(v.Failed, CodeFailed, "incomplete: studies of the batch have failed", "Studies of the batch have failed. The batch says why.")
 	add(v.Unread, CodeUnread, "some attributes were left out; ask for one study at a time",
 		"Some attributes that were asked for are left out, because their headers were not read. Ask for one study at a time.")
 	seconds := int(v.Behind.Seconds())

@@ -17,7 +17,7 @@ func TestAVerdictSurvivesAHeaderAndFitsAnErrorComment(t *testing.T) {
 	for range 500 {
 		v := Verdict{
 			InDoubt: flip(), Missing: random.IntN(2) * random.IntN(1<<30), Uncopied: flip(), Resent: flip(),
-			LeftOut: random.IntN(2), Unread: flip(), Behind: time.Duration(random.IntN(2)*random.IntN(86400)) * time.Second,
+			LeftOut: random.IntN(2), Failed: flip(), Unread: flip(), Behind: time.Duration(random.IntN(2)*random.IntN(86400)) * time.Second,
 		}
 		h := http.Header{}
 		if added := v.Mark(h); len(added) != len(v.Reasons()) || len(v.Mark(h)) > 0 || OfHeader(h) != v {

@@ -96,7 +96,9 @@ func (d *download) foresee(ctx context.Context, first, last int) error {
 		it, err := items.Get(ctx, d.cfg.Catalog.Reader, itemKey(d.head.id, number))
 		if err != nil && !status.IsNotFound(err) {
 			return err
-		} else if err == nil && it.State != failed {
+		} else if err != nil || it.State == failed || d.refusal(ctx, d.head.delegate(), actions[Download], it) != nil {
+			d.all.Failed = true
+		} else {
 			studies = append(studies, it.Study)
 		}
 	}
