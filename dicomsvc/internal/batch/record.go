@@ -63,7 +63,7 @@ const (
 	waiting   = "waiting"
 	active    = "active" // in the outgoing queue, or in a ZIP that has not ended
 	done      = "done"
-	partial   = "partial" // done, but objects were held back
+	partial   = "partial" // done, but objects were held back or are still awaited
 	failed    = "failed"
 	cancelled = "cancelled"
 )

@@ -26,14 +26,22 @@ func (s *Service) Run(ctx context.Context) {
 // followParts updates the items whose sends wait for the rest of a study. That can take days, so
 // they do not keep their batch running.
 func (s *Service) followParts(ctx context.Context) error {
+	settled := map[string]uint64{}
 	for h, err := range heads.Scan(ctx, s.cfg.Catalog.Reader, indexHeads, indexHeads) {
-		if err == nil && !s.ring.Restoring() {
-			_, err = s.followSends(ctx, h, partial)
+		var open []*item
+		if err == nil && h.Action == Send && s.settled[h.id] != h.base {
+			open, err = s.openItems(ctx, h, partial)
+		}
+		if len(open) > 0 && err == nil && !s.ring.Restoring() {
+			_, err = s.followSends(ctx, h, open)
 		}
 		if err != nil {
 			return fmt.Errorf("follow a batch: %s", status.Kind(err)) // err may name a study
+		} else if len(open) == 0 && !h.Running {
+			settled[h.id] = h.base
 		}
 	}
+	s.settled = settled
 	return nil
 }
 
@@ -63,7 +71,11 @@ func (s *Service) turn(ctx context.Context, h *head) (advanced bool, err error) 
 		h.cancel("the ring was restored from a backup, which does not know how far the batch came")
 		return false, s.ring.Records().Apply(ctx, heads.Put(h))
 	}
-	sending, err := s.followSends(ctx, h, active)
+	open, err := s.openItems(ctx, h, active)
+	if err != nil {
+		return false, err
+	}
+	sending, err := s.followSends(ctx, h, open)
 	if err != nil {
 		return false, err
 	}
@@ -133,16 +145,11 @@ func (s *Service) hold(ctx context.Context, h *head, it *item) error {
 	return err
 }
 
-// followSends copies the results of sends into their items in one state, and counts the other sends.
-func (s *Service) followSends(ctx context.Context, h *head, state string) (sending int, err error) {
+// followSends copies the results of sends into their items, and counts the other sends.
+func (s *Service) followSends(ctx context.Context, h *head, list []*item) (sending int, err error) {
 	if h.Action != Send {
 		return 0, nil
 	}
-	list, err := s.itemsIn(ctx, h, state, studiesMax)
-	if err != nil {
-		return 0, err
-	}
-	list = slices.DeleteFunc(list, (*item).hasEnded)
 	var ended []*item
 	for _, it := range list {
 		switch e, err := s.sends.Get(ctx, it.Entry); {
@@ -164,14 +171,16 @@ func (s *Service) followSends(ctx context.Context, h *head, state string) (sendi
 	return len(list) - len(ended), s.save(ctx, ended...)
 }
 
-// hasEnded reports whether an item is partial for good. Another's send still waits for the rest.
-func (it *item) hasEnded() bool { return it.State == partial && !queue.IsRest(it.Problem) }
+// openItems returns the items in one state, without those that are partial for good.
+func (s *Service) openItems(ctx context.Context, h *head, state string) ([]*item, error) {
+	list, err := s.itemsIn(ctx, h, state, studiesMax)
+	return slices.DeleteFunc(list, func(it *item) bool { return it.State == partial && !queue.IsRest(it.Problem) }), err
+}
 
 // windUp ends the open items of a cancelled batch, and their sends.
 func (s *Service) windUp(ctx context.Context, h *head) error {
 	for _, state := range []string{active, waiting, partial} {
-		list, err := s.itemsIn(ctx, h, state, studiesMax)
-		list = slices.DeleteFunc(list, (*item).hasEnded)
+		list, err := s.openItems(ctx, h, state)
 		var entries []string
 		for _, it := range list {
 			if it.State = cancelled; it.Entry == "" {

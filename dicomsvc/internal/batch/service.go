@@ -50,6 +50,8 @@ type Service struct {
 	guard *access.Guard
 	ring  *cluster.View
 	sends *queue.Queue // reads and cancels the entries of items
+	// settled has the record number of each batch in which no send waits. Only followParts uses it.
+	settled map[string]uint64
 }
 
 // New returns a Service that does no background work until Run is called.
