@@ -2,6 +2,7 @@ package curate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,9 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 		return err
 	}
 	result := queue.Fail(queue.Gone, errors.New("the study has no rejection note for this AE"))
+	if wanted, err := w.wantsNotes(ctx, ae, c); !wanted || err != nil { // the study may have left its view since
+		return cmp.Or(err, result)
+	}
 	for _, note := range notes {
 		found, err := s.catalog.Locate(ctx, note.SOPInstanceUID)
 		switch {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dispatch"
@@ -101,6 +102,17 @@ func TestARejectionNoteKeepsToTheViewOfASecondArchive(t *testing.T) {
 		if w.wantReceived(vna, 1); !vna.holds("2.25.102") {
 			w.Error("the archive got the wrong note")
 		}
+
+		vna.set(func() { vna.down = true })
+		w.store("US", "2.25.103", 1, 1, dicom.Modality, "US")
+		w.reject("2.25.103")
+		w.awaitBacklog("the note waits", func(b dispatch.Backlog) bool { return b.Error != "" })
+		ae.Views = []catalog.View{{Keys: []catalog.Key{{Tag: dicom.Modality, VR: dicom.CS, Values: []string{"MR"}}}}}
+		w.must(w.ring.Nodes()[0].Node().Member().Do(w.Context(), catalog.Principal{}, catalog.PutAE{AE: ae}))
+		time.Sleep(5 * time.Second)
+		vna.set(func() { vna.down = false })
+		time.Sleep(time.Minute)
+		w.wantReceived(vna, 1)
 	})
 }
 
@@ -144,6 +156,41 @@ func TestASeriesThatStaysInItsFormerStudyIsAQuestion(t *testing.T) {
 		w.store("CT", "2.25.102", 1, 1)
 		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"`+study+`","series":"`+study+`.1","toStudy":"2.25.102","why":"test"}`)
 		w.await(id, failsWith("moved to another study"))
+	})
+}
+
+func TestASeriesThatTheArchiveDropsInItsNewStudyIsAQuestion(t *testing.T) {
+	t.Parallel()
+	for name, finds := range map[string][]*dicom.Dataset{"no C-FIND": nil, "no match": {}} {
+		t.Run(name, func(t *testing.T) {
+			inWorldWith(t, 1, calm, func(w *world) {
+				w.store("CT", "2.25.102", 1, 1)
+				w.stabilize("2.25.102")
+				vna, _ := w.forwarded("CT")
+				vna.set(func() { vna.status, vna.finds = dimse.StatusDuplicateInstance, finds })
+				w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"`+study+`","series":"`+study+`.1","toStudy":"2.25.102","why":"test"}`)
+				journey{world: w, kindOfDestination: kindOfDestination{kind: "forward"}}.awaitEntry("2.25.102", failsWith("keeps its earlier copy"))
+			})
+		})
+	}
+}
+
+func TestNewValuesAfterARejectionSendNoStudyAgain(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		w.store("CT", study, 1, 1, dicom.AccessionNumber, "WRONG")
+		time.Sleep(time.Second)
+		w.store("CT", study, 2, 2, dicom.AccessionNumber, "RIGHT")
+		w.stabilize(study)
+		vna := w.subscribe("VNA", catalog.NoticeStudies)
+		time.Sleep(5 * time.Second)
+		w.must(w.ring.Nodes()[0].Node().Archive().Reject(w.Context(), officer, curate.Removal{Study: study, Instances: []string{study + ".1.1"}}, "113038"))
+		w.ring.Await("the study has new values", func() bool {
+			has, _ := catalog.HasChange(w.Context(), w.config().Catalog.Reader, study, catalog.ChangeCorrected)
+			return has
+		})
+		w.wantReceived(vna, 1) // the note
+		w.giveAway(study)
+		w.ring.Await("a correction still sends it", func() bool { return slices.Contains(vna.got(), study+".1.2") })
 	})
 }
 

@@ -63,6 +63,19 @@ func TestAShortStudyStaysInTheQueueUntilItsRestHasGone(t *testing.T) {
 	}
 }
 
+func TestAUserCanSendAPartAgain(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		pacs := w.register("PACS")
+		w.announce(study, 3)
+		w.store("CT", study, 1, 1)
+		for round := 1; round <= 2; round++ {
+			w.await(w.add(dispatch.Item{Study: study, To: "PACS"}), waitsFor("2 announced images"))
+			w.wantReceived(pacs, round)
+		}
+		w.askFHIR(w.ring.Node("n0"), "Patient?_revinclude=ImagingStudy:patient", []string{"images-missing"}, `"warning"`)
+	})
+}
+
 // askFHIR wants an answer of a node with these warnings in its header, and these texts.
 func (w *world) askFHIR(at *nodetest.Node, path string, warnings []string, texts ...string) {
 	w.Helper()

@@ -13,7 +13,7 @@ import (
 
 // Run works on the queues that this node owns, until ctx ends. It returns when all sends have ended.
 func (q *Queue) Run(ctx context.Context) {
-	changed := exchange.ChangedStudies(q.cfg.Queries, q.cfg.Catalog)
+	changed := exchange.ChangedStudies(q.cfg.Queries, q.cfg.Catalog, q.cfg.Now)
 	senders := []queue.Sender{{Kind: queue.Send, Deliver: q.deliver, Changed: changed}}
 	for kind := range q.sinks {
 		senders = append(senders, queue.Sender{Kind: kind, Deliver: q.deliver, Changed: changed})

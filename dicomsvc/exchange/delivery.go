@@ -71,7 +71,7 @@ func (s *Deliverer) Run(ctx context.Context) {
 	}
 	loops.Go(func() { s.deliveryLoop(ctx) })
 	s.queue.Run(ctx, "forward studies", queue.Sender{
-		Kind: queue.Forward, Task: deliveryErrand, Deliver: s.forward, Changed: ChangedStudies(s.cfg.Queries, s.cfg.Catalog),
+		Kind: queue.Forward, Task: deliveryErrand, Deliver: s.forward, Changed: ChangedStudies(s.cfg.Queries, s.cfg.Catalog, s.cfg.Now),
 		Subscribers: func() []string { return s.cfg.Tasks.Subscribers(catalog.NoticeStudies) },
 	})
 }

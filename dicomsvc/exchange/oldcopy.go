@@ -72,7 +72,9 @@ func (s *Deliverer) checkCopy(ctx context.Context, d *Delivery, o outcome) error
 
 func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (why string, err error) {
 	isOrigin := func(in *retrieve.Instance) bool { return in.Located().Instance.CallingAE == d.AE }
-	mayHave := o.wasNoted || d.attempt.Entry.Turn > 1 || slices.ContainsFunc(o.shown, isOrigin)
+	mayHave := o.wasNoted || d.attempt.Entry.Turn > 1 || slices.ContainsFunc(o.shown, func(in *retrieve.Instance) bool {
+		return isOrigin(in) || in.Located().Instance.StudyInstanceUID != d.Study // it may have gone with its former study
+	})
 	if !mayHave {
 		study, err := s.cfg.Catalog.Study(ctx, d.Study)
 		if err != nil || s.cfg.Now().Sub(study.First) < deliveredKept { // else its note has expired
@@ -86,7 +88,7 @@ func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (wh
 	if o.isKept && isReplaced { // C-FIND cannot tell two versions of an image apart
 		return ErrKept.Error(), nil
 	}
-	switch why, err := s.ask(ctx, d, o.shown); {
+	switch why, err := s.ask(ctx, d, o); {
 	case err == nil:
 		return why, nil
 	case ctx.Err() != nil, errors.Is(err, errNoAnswer) && !o.hasSent:
@@ -127,9 +129,9 @@ var errNoAnswer = errors.New("the AE cannot be asked for its copy of a corrected
 
 // ask compares the AE's copy of a study with the ring's. It returns the first difference, without
 // values. After an error nothing is known.
-func (s *Deliverer) ask(ctx context.Context, d *Delivery, shown []*retrieve.Instance) (why string, err error) {
-	if len(shown) > 0 {
-		if ruled, err := query.RulerOf(s.cfg.Queries, d.AE).For(ctx, shown[0]); err != nil || ruled != shown[0] {
+func (s *Deliverer) ask(ctx context.Context, d *Delivery, o outcome) (why string, err error) {
+	if len(o.shown) > 0 {
+		if ruled, err := query.RulerOf(s.cfg.Queries, d.AE).For(ctx, o.shown[0]); err != nil || ruled != o.shown[0] {
 			return "", cmp.Or(err, errors.New("a rule gives the AE other values than the ring has"))
 		}
 	}
@@ -145,14 +147,21 @@ func (s *Deliverer) ask(ctx context.Context, d *Delivery, shown []*retrieve.Inst
 	} else if err != nil {
 		return "", fmt.Errorf("%w: %w", errNoAnswer, err)
 	}
-	if why, err = s.askLevel(ctx, conn, d, catalog.LevelStudy); why != "" || err != nil {
-		return why, err
+	found := map[string]bool{}
+	for _, level := range []catalog.Level{catalog.LevelStudy, catalog.LevelSeries} {
+		if why, err = s.askLevel(ctx, conn, d, level, found); why != "" || err != nil {
+			return why, err
+		}
 	}
-	return s.askLevel(ctx, conn, d, catalog.LevelSeries)
+	lacksSeries := slices.ContainsFunc(o.all, func(in *retrieve.Instance) bool { return !found[in.SeriesInstanceUID] })
+	if o.isKept && lacksSeries && (!found[d.Study] || len(found) > 1) { // some AEs list no series
+		return ErrKept.Error(), nil
+	}
+	return "", nil
 }
 
-// askLevel compares the AE's matches of one level with the ring's.
-func (s *Deliverer) askLevel(ctx context.Context, conn *remote.Conn, d *Delivery, level catalog.Level) (why string, err error) {
+// askLevel compares the AE's matches of one level with the ring's, and adds their UIDs to found.
+func (s *Deliverer) askLevel(ctx context.Context, conn *remote.Conn, d *Delivery, level catalog.Level, found map[string]bool) (why string, err error) {
 	name, unique, values := "STUDY", dicom.StudyInstanceUID, studyValues
 	if level == catalog.LevelSeries {
 		name, unique, values = "SERIES", dicom.SeriesInstanceUID, seriesValues
@@ -170,6 +179,7 @@ func (s *Deliverer) askLevel(ctx context.Context, conn *remote.Conn, d *Delivery
 		if why != "" || !dicom.UsableUID(uid) || strings.ContainsAny(uid, "*?") || cmp.Or(theirs.String(dicom.StudyInstanceUID), d.Study) != d.Study {
 			continue
 		}
+		found[uid] = true
 		ours := &catalog.Query{Level: level, Relational: true, Keys: []catalog.Key{{Tag: unique, VR: dicom.UI, Values: []string{uid}}}}
 		if why, err = s.compare(ctx, d, ours, theirs, values); err != nil {
 			return "", err

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -36,7 +37,30 @@ func (s *Deliverer) wants(ctx context.Context, ae string, e notify.Event) (bool,
 	if has, err := s.delivered(&Delivery{AE: ae, Study: e.Study}, false); !has.At.IsZero() && err == nil {
 		return true, nil // forward reports a damaged note
 	}
+	if e.Kind == catalog.ChangeCorrected {
+		if isSame, err := s.isOnlyRedescribed(ctx, ae, e.Study); isSame || err != nil {
+			return false, err
+		}
+	}
 	return s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, e.Study)
+}
+
+// isOnlyRedescribed reports whether the feed calls a study corrected only because it has lost the
+// values of a rejected object. That changes no instance, and an upgrade does it to old studies.
+func (s *Deliverer) isOnlyRedescribed(ctx context.Context, ae, uid string) (bool, error) {
+	study, err := s.cfg.Catalog.Study(ctx, uid)
+	if status.IsNotFound(err) {
+		return false, nil
+	} else if err != nil || study.Versions == study.Instances {
+		return false, err
+	}
+	made, err1 := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, study.PatientKey, uid)
+	_, isReplaced, err2 := s.revisions(ctx, uid, nil)
+	shown, _, err3 := s.deliverable(ctx, &Delivery{AE: ae, Study: uid})
+	isAnswered := slices.ContainsFunc(shown, func(in *retrieve.Instance) bool { // an answer about one image names no study
+		return in.Revision() != in.Digest || in.Whose().Stray
+	})
+	return len(made) == 0 && !isReplaced && !isAnswered, cmp.Or(err1, err2, err3)
 }
 
 // request is the Data of an entry. Its fields are those of Delivery.

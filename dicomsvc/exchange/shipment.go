@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"time"
 
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/query"
@@ -51,7 +52,7 @@ func (h Holdings) Missing(study []*retrieve.Instance) []*retrieve.Instance {
 
 // ChangedStudies implements queue.Sender.Changed. A study that is still a part must be stable first,
 // so that its images do not leave one by one.
-func ChangedStudies(queries *query.Service, cat *catalog.Catalog) func(context.Context, []queue.Entry) ([]string, error) {
+func ChangedStudies(queries *query.Service, cat *catalog.Catalog, now func() time.Time) func(context.Context, []queue.Entry) ([]string, error) {
 	return func(ctx context.Context, entries []queue.Entry) (ids []string, _ error) {
 		panel := query.NewPanel(queries)
 		for _, e := range entries {
@@ -61,7 +62,7 @@ func ChangedStudies(queries *query.Service, cat *catalog.Catalog) func(context.C
 			if err := cmp.Or(err1, err2, err3); err != nil {
 				return ids, err
 			}
-			if !v.IsPart() || !isArriving && !e.IsAsJudged(v, updated) {
+			if !v.IsPart() || !isArriving && !e.IsAsJudged(v, updated, now()) {
 				ids = append(ids, e.ID)
 			}
 		}

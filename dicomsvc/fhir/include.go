@@ -77,7 +77,7 @@ func (q *request) withIncluded(ctx context.Context, matches []resource, s *searc
 			all = append(all, found...)
 			return nil, found, err
 		})
-		if err != nil {
+		if q.verdict, q.warnings = inner.verdict, inner.warnings; err != nil {
 			return nil, err
 		}
 	}

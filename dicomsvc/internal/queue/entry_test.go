@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -97,4 +98,15 @@ func FuzzRetryAfter(f *testing.F) {
 			t.Errorf("%q gives %v", header, got)
 		}
 	})
+}
+
+func TestAChangeAheadOfTheClockWakesNoEntry(t *testing.T) {
+	tried, v := time.Unix(1e9, 0), verdict.Verdict{Missing: 1}
+	var e Entry
+	e.settle(Rest(v), tried)
+	for after, want := range map[time.Duration]bool{-time.Second: true, time.Second: false, day: true} {
+		if got := e.IsAsJudged(v, tried.Add(after), tried.Add(time.Minute)); got != want {
+			t.Errorf("a change %v after the attempt: got %t", after, got)
+		}
+	}
 }

@@ -165,7 +165,9 @@ func (e *Entry) nextRound(asked Entry, now time.Time) {
 	e.Change, e.Owner, e.Round, e.Restored = asked.Change, asked.Owner, e.Round+1, asked.Restored
 	e.Holder, e.Mandate = asked.Holder, asked.Mandate
 	e.Local = asked.Local
-	if !e.Waits() {
+	if asked.By != "" && e.AwaitsRest() { // the destination may have lost the part, so the user's send starts from nothing
+		e.Has, e.Marks, e.Queued = nil, nil, now
+	} else if !e.Waits() {
 		e.Queued = cmp.Or(asked.Queued.UTC(), now)
 	}
 	if e.Again = e.State == Sending; !e.Again { // otherwise the sender sees the new round, and starts again

@@ -12,8 +12,8 @@ import (
 )
 
 // An entry whose study is a part delivers what is here, and then waits for the rest (design P16).
-// The wait is no fault of the destination, so it raises no alarm. It writes nothing either: the
-// lane's node watches such entries, and makes one due when its study has changed.
+// The wait is no fault of the destination, so it raises no alarm. The lane's node watches such
+// entries without writing, and makes one due when its study has changed.
 
 const (
 	// restPrefix begins the Error of such an entry. Entries store it, so it must never change.
@@ -46,10 +46,10 @@ func IsRest(text string) bool { return strings.HasPrefix(text, restPrefix) }
 // AwaitsRest reports whether an entry has delivered a part, and has not been queued again since.
 func (e *Entry) AwaitsRest() bool { return e.State == Waiting && e.Tries > 0 && IsRest(e.Error) }
 
-// IsAsJudged reports whether an entry that awaits the rest has the verdict v, and was last tried
-// after the time changed.
-func (e *Entry) IsAsJudged(v verdict.Verdict, changed time.Time) bool {
-	return v.IsPart() && e.Error == job.Cause(Rest(v)) && !changed.After(e.Due.Add(-restWait))
+// IsAsJudged reports whether an entry that awaits the rest has v, the verdict on a part, and was last tried
+// after the time changed. A time that lies ahead does not count, because no attempt could pass it.
+func (e *Entry) IsAsJudged(v verdict.Verdict, changed, now time.Time) bool {
+	return e.Error == job.Cause(Rest(v)) && (!changed.After(e.Due.Add(-restWait)) || changed.After(now))
 }
 
 // watchRest makes those entries of a lane due whose rest has come.
