@@ -27,6 +27,9 @@ var leftOut = map[string][]string{
 	"it changes only when or from where something goes": {
 		"POST /api/v1/warm", "POST /api/v1/sends/retry", "POST /api/v1/sends/cancel", "POST /api/v1/queue/cancel",
 	},
+	"it answers with counts, and changes only whether a study is complete": {
+		"POST /api/v1/incomplete/accept", "POST /api/v1/incomplete/excused",
+	},
 	"it repeats what another archive says, to a curator without limits": {
 		"POST /api/v1/ae/{title}/find", "POST /api/v1/ae/{title}/studies", "POST /api/v1/ae/{title}/fetch", "POST /api/v1/ae/{title}/inventory",
 		"POST /api/v1/ae/{title}/report", "POST /api/v1/dry-run/migrations", "GET /api/v1/migrations/{source}/failures",
