@@ -39,36 +39,40 @@ type Accepted struct {
 	Images  int `json:"images"`
 }
 
-// List returns up to most incomplete studies whose UIDs follow after, within the limits of p. If
-// device is not empty, it returns only those that lack images which that device announced.
-func (in Incomplete) List(ctx context.Context, p catalog.Principal, device, after string, most int) ([]IncompleteStudy, error) {
+// List returns a page of about most incomplete studies, within the limits of p. Pass next as after for
+// the following page; it is empty after the last one. If device is not empty, List returns only the
+// studies that lack images which that device announced.
+func (in Incomplete) List(ctx context.Context, p catalog.Principal, device, after string, most int) (list []IncompleteStudy, next string, _ error) {
 	s := in.Service
 	if err := s.cfg.Guard.Authorize(ctx, p, access.Curate); err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	reach, list := s.cfg.Finder.Reach(p, access.Curate), []IncompleteStudy{}
-	for uid, err := range missing.Studies(ctx, s.catalog.Reader, after) {
-		var found IncompleteStudy
-		var covered bool
-		if err == nil {
-			covered, err = reach.Covers(ctx, uid)
+	reach, list, seen := s.cfg.Finder.Reach(p, access.Curate), []IncompleteStudy{}, map[string]bool{}
+	for mark, err := range missing.Marks(ctx, s.catalog.Reader, after) {
+		if err != nil {
+			return nil, "", err
 		}
-		if covered && err == nil {
-			found.Summary, err = s.summarizeStudy(ctx, uid)
-		}
-		if covered && err == nil {
-			found.Missing, found.Devices, err = missing.Describe(ctx, s.catalog.Reader, uid)
-		}
-		if err != nil && !status.IsNotFound(err) {
-			return nil, err
-		}
-		if found.Missing > 0 && (device == "" || slices.Contains(found.Devices, device)) {
-			if list = append(list, found); len(list) == most {
-				break
+		for _, uid := range mark.Homes {
+			var found IncompleteStudy
+			covered, err := reach.Covers(ctx, uid)
+			if covered && err == nil {
+				found.Summary, err = s.summarizeStudy(ctx, uid)
+			}
+			if covered && err == nil {
+				found.Missing, found.Devices, err = missing.Describe(ctx, s.catalog.Reader, uid)
+			}
+			if err != nil && !status.IsNotFound(err) {
+				return nil, "", err
+			}
+			if found.Missing > 0 && !seen[uid] && (device == "" || slices.Contains(found.Devices, device)) {
+				list, seen[uid] = append(list, found), true
 			}
 		}
+		if len(list) >= most {
+			return list, mark.Study, nil
+		}
 	}
-	return list, nil
+	return list, "", nil
 }
 
 // Accept takes studies as complete without the images that they lack now. It leaves a complete study
@@ -158,11 +162,11 @@ func (in Incomplete) Excuse(ctx context.Context, p catalog.Principal, device str
 		return Accepted{}, err
 	}
 	var studies []string
-	for uid, err := range missing.Studies(ctx, s.catalog.Reader, "") {
+	for mark, err := range missing.Marks(ctx, s.catalog.Reader, "") {
 		if err != nil {
 			return Accepted{}, err
 		}
-		studies = append(studies, uid)
+		studies = append(studies, mark.Homes...)
 	}
-	return in.accept(ctx, c.Who, device, studies)
+	return in.accept(ctx, c.Who, device, slices.Compact(slices.Sorted(slices.Values(studies))))
 }

@@ -82,15 +82,15 @@ func (c *Cautions) Of(ctx context.Context, study, series string) (found Caution,
 		if found.Resent, _, err = catalog.Resent(ctx, c.catalog, study); err != nil {
 			return found, err
 		}
-		if found.Missing, err = missing.Count(ctx, c.catalog.Reader, study); err != nil {
-			return found, err
-		}
 	}
 	r, done, err := c.finder.backlog.ReaderOf(ctx, backlog.AboutStudy(study))
 	if err != nil {
 		return found, err
 	}
 	defer done()
+	if found.Missing, err = missing.Count(ctx, r, study); err != nil {
+		return found, err
+	}
 	if mixed, err := r.Mixed(ctx, study); !mixed || err != nil {
 		return found, err
 	}

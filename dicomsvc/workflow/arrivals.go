@@ -68,7 +68,11 @@ func (a Arrivals) follow(ctx context.Context, changes []catalog.ChangeEntry) err
 			isChanged[uid] = isChanged[uid] || c.Kind != catalog.ChangeStored
 		}
 	}
-	for _, uid := range slices.Sorted(maps.Keys(isChanged)) {
+	studies, err := catalog.SourcesOf(ctx, a.Service.cfg.Catalog.Reader, slices.Collect(maps.Keys(isChanged))...)
+	if err != nil {
+		return err
+	}
+	for _, uid := range studies {
 		err := missing.Recount(ctx, ring.Records(), ring.AsNode(), uid)
 		if isChanged[uid] && err == nil {
 			err = a.finishOrders(ctx, uid)

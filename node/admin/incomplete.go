@@ -25,10 +25,7 @@ type Excuse struct {
 func (h *removalAPI) incomplete() curate.Incomplete { return curate.Incomplete{Service: h.curate} }
 
 func (h *removalAPI) incompleteStudies(c call, p page) (list []curate.IncompleteStudy, next string, err error) {
-	if list, err = h.incomplete().List(c.ctx, c.by, c.query.Get("device"), p.token, p.size); len(list) == p.size {
-		next = list[p.size-1].Summary.Study
-	}
-	return list, next, err
+	return h.incomplete().List(c.ctx, c.by, c.query.Get("device"), p.token, p.size)
 }
 
 func (h *removalAPI) acceptStudies(c call, a Acceptance) (curate.Accepted, error) {

@@ -29,6 +29,21 @@ func SourcesOf(ctx context.Context, r *Reader, studies ...string) ([]string, err
 	return slices.Compact(sources), err
 }
 
+// HomesOf returns the study that shows each moved series of a study, by Series Instance UID. The
+// empty UID stands for all other series, including those that are still to come.
+func HomesOf(ctx context.Context, r *Reader, study string) (map[string]string, error) {
+	homes := map[string]string{"": study}
+	return homes, r.read(ctx, func(v *view) error {
+		moves, err := v.movesNaming(study)
+		for _, move := range moves {
+			if move.Kind == MoveSeries && move.stored == study && !move.Image {
+				homes[move.Series] = move.ToUID
+			}
+		}
+		return err
+	})
+}
+
 // UnsettledAround returns the studies whose new instances can decide the patient of some studies
 // and served instances, or open a question QCMove about them. These are all studies that moves
 // connect with them. It returns none unless one of those is absent or has unconfirmed moves.

@@ -1,6 +1,7 @@
 package missing
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -101,12 +102,12 @@ func Excuse(ctx context.Context, s *record.Store, by catalog.Principal, device s
 
 // byDevice sorts missing instances by the device that announced them. The record does not say who
 // announced an instance that no step lists, so that counts for the device that began the study.
-func (l lack) byDevice(ctx context.Context, r *catalog.Reader, uids []string) (map[string][]string, error) {
+func (l lack) byDevice(ctx context.Context, r *catalog.Reader, study string, uids []string) (map[string][]string, error) {
 	steps, err := completedSteps(ctx, r, l.study)
 	if err != nil {
 		return nil, err
 	}
-	first, err := catalog.FirstArrival(ctx, r, l.study)
+	first, err := catalog.FirstArrival(ctx, r, study)
 	deviceOf, found := map[string]string{}, map[string][]string{}
 	for _, s := range steps {
 		for _, uid := range s.listed {
@@ -128,17 +129,18 @@ func (l lack) byDevice(ctx context.Context, r *catalog.Reader, uids []string) (m
 
 // Describe returns how many instances a study lacks, and the devices that announced them.
 func Describe(ctx context.Context, r *catalog.Reader, study string) (count int, devices []string, _ error) {
-	l, err := lacks.Load(ctx, r, keyPrefix+study)
-	if err != nil {
-		return 0, nil, err
+	list, err := lacksOf(ctx, r, study)
+	for _, l := range list {
+		all, own, err1 := l.refreshIn(ctx, r, study, "")
+		found, err2 := l.byDevice(ctx, r, study, own)
+		if err := cmp.Or(err1, err2); err != nil {
+			return 0, nil, err
+		}
+		delete(found, "")
+		count, devices = count+l.count()-len(all)+len(own), slices.AppendSeq(devices, maps.Keys(found))
 	}
-	uids, err := l.refresh(ctx, r, "")
-	if err != nil {
-		return 0, nil, err
-	}
-	found, err := l.byDevice(ctx, r, uids)
-	delete(found, "")
-	return l.count(), slices.Sorted(maps.Keys(found)), err
+	slices.Sort(devices)
+	return count, slices.Compact(devices), err
 }
 
 // Accept stops expecting the instances that studies lack now. If device is not empty, it accepts only
@@ -149,36 +151,40 @@ func Accept(ctx context.Context, s *record.Store, by catalog.Principal, device s
 	return accepted, record.Retry(func() error {
 		var all []record.Change
 		for _, study := range studies {
-			count, changes, err := accept(ctx, s.Reader(), device, study)
+			list, err := lacksOf(ctx, s.Reader(), study)
 			if err != nil {
 				return err
 			}
-			if all = append(all, changes...); count > 0 {
-				accepted[study] = count
+			total := 0
+			for _, l := range list {
+				count, changes, err := l.accept(ctx, s.Reader(), device, study)
+				if err != nil {
+					return err
+				}
+				all, total = append(all, changes...), total+count
+			}
+			if total > 0 {
+				accepted[study] = total
 			}
 		}
 		return s.Commit(ctx, by, all...)
 	})
 }
 
-func accept(ctx context.Context, r *catalog.Reader, device, study string) (count int, _ []record.Change, _ error) {
-	l, err := lacks.Load(ctx, r, keyPrefix+study)
-	if err != nil {
-		return 0, nil, err
-	}
-	uids, err := l.refresh(ctx, r, device)
-	before, gone := l.count(), uids
-	if before == 0 || err != nil {
+func (l lack) accept(ctx context.Context, r *catalog.Reader, device, study string) (count int, _ []record.Change, _ error) {
+	uids, gone, err := l.refreshIn(ctx, r, study, device)
+	before := l.count()
+	if before-len(uids)+len(gone) == 0 || err != nil {
 		return 0, nil, err
 	}
 	if device != "" {
-		found, err := l.byDevice(ctx, r, uids)
+		found, err := l.byDevice(ctx, r, study, gone)
 		var isOwn bool
 		if gone, isOwn = found[device]; !isOwn || err != nil {
 			return 0, nil, err
 		}
 	}
-	a, err := acceptances.Load(ctx, r, acceptedPrefix+study)
+	a, err := acceptances.Load(ctx, r, acceptedPrefix+l.study)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -188,7 +194,7 @@ func accept(ctx context.Context, r *catalog.Reader, device, study string) (count
 	slices.Sort(a.Digests)
 	l.OfSteps = 0
 	l.keep(slices.DeleteFunc(slices.Clone(uids), a.has))
-	if _, err := r.Study(ctx, study); err != nil { // without a study, nothing would remove an acceptance
+	if _, err := r.Study(ctx, l.study); err != nil { // without a study, nothing would remove an acceptance
 		return 0, []record.Change{lacks.Put(l)}, unlessNotFound(err)
 	}
 	return before - l.count(), []record.Change{acceptances.Put(a), lacks.Put(l)}, nil

@@ -4,13 +4,18 @@
 // off all announce instances. A study has a record only while one of them has not arrived. An
 // instance that was rejected or deleted has arrived.
 //
+// A record stays with the study that its instances name. After a move, a missing instance counts for
+// the study that would show it.
+//
 // A curator can accept a study without its missing instances, and can excuse a device that announces
 // instances which it never sends. docs/formats.md describes the three kinds of records.
 package missing
 
 import (
+	"cmp"
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,6 +47,7 @@ type lack struct {
 
 	study  string
 	number uint64
+	homes  map[string]string // see catalog.HomesOf; only lacksOf sets it
 }
 
 func (l lack) count() int { return max(l.OfSteps, len(l.UIDs)) }
@@ -87,31 +93,87 @@ func unlessNotFound(err error) error {
 }
 
 // Count returns how many announced instances a study lacks. It is 0 as soon as r has the last one.
-// For a study without a record it costs one lookup. It checks no permission.
-func Count(ctx context.Context, r *catalog.Reader, study string) (int, error) {
-	l, err := lacks.Load(ctx, r, keyPrefix+study)
-	if l.count() == 0 || err != nil {
-		return 0, err
+// It checks no permission.
+func Count(ctx context.Context, r *catalog.Reader, study string) (total int, _ error) {
+	list, err := lacksOf(ctx, r, study)
+	for _, l := range list {
+		count, err := l.countIn(ctx, r, study)
+		if err != nil {
+			return 0, err
+		}
+		total += count
 	}
-	if n := len(l.UIDs); n > checkedMax {
-		// Every read of the study comes here. While both ends are absent, the stored count will do.
+	return total, err
+}
+
+// lacksOf returns the records whose instances a study may show.
+func lacksOf(ctx context.Context, r *catalog.Reader, study string) (list []lack, _ error) {
+	sources, err := catalog.SourcesOf(ctx, r, study)
+	for _, source := range sources {
+		l, err := lacks.Load(ctx, r, keyPrefix+source)
+		if l.count() > 0 && err == nil {
+			l.homes, err = catalog.HomesOf(ctx, r, source)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(slices.Collect(maps.Values(l.homes)), study) {
+			list = append(list, l)
+		}
+	}
+	return list, err
+}
+
+// countIn returns how many instances of l a study lacks. Every read of a short study comes here, so
+// it reads the performed steps only if it must.
+func (l lack) countIn(ctx context.Context, r *catalog.Reader, study string) (int, error) {
+	isSplit := len(l.homes) > 1
+	if n := len(l.UIDs); n > checkedMax && !isSplit { // while both ends are absent, the stored count will do
 		if ends, err := absent(ctx, r, []string{l.UIDs[0], l.UIDs[n-1]}); len(ends) == 2 || err != nil {
 			return l.count(), err
 		}
 	}
-	if l.OfSteps == 0 {
-		l.UIDs, err = absent(ctx, r, l.UIDs)
-	} else {
-		_, err = l.refresh(ctx, r, "")
+	if l.OfSteps == 0 && !isSplit {
+		uids, err := absent(ctx, r, l.UIDs)
+		return len(uids), err
 	}
-	return l.count(), err
+	all, own, err := l.refreshIn(ctx, r, study, "")
+	return l.count() - len(all) + len(own), err
 }
 
-// Studies yields the studies whose UIDs follow after and that may lack instances, in order of UIDs.
-func Studies(ctx context.Context, r *catalog.Reader, after string) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
+// refreshIn is refresh that also returns the instances that a study may show. An instance whose
+// series no step names may be shown in any home.
+func (l *lack) refreshIn(ctx context.Context, r *catalog.Reader, study, counted string) (all, own []string, err error) {
+	if all, err = l.refresh(ctx, r, counted); len(l.homes) == 1 || err != nil {
+		return all, all, err
+	}
+	steps, err := completedSteps(ctx, r, l.study)
+	seriesOf := map[string]string{}
+	for _, s := range steps {
+		maps.Copy(seriesOf, s.seriesOf)
+	}
+	return all, slices.DeleteFunc(slices.Clone(all), func(uid string) bool {
+		return seriesOf[uid] != "" && cmp.Or(l.homes[seriesOf[uid]], l.homes[""]) != study
+	}), err
+}
+
+// A Mark is the record of a study that may lack instances.
+type Mark struct {
+	Study string
+	// Homes are the studies that would show the missing instances. Only a move makes them differ.
+	Homes []string
+}
+
+// Marks yields the marks whose studies' UIDs follow after, in order of those UIDs.
+func Marks(ctx context.Context, r *catalog.Reader, after string) iter.Seq2[Mark, error] {
+	return func(yield func(Mark, error) bool) {
 		for w, err := range r.Records(ctx, catalog.WorkArrival, keyPrefix, keyPrefix+after) {
-			if study := strings.TrimPrefix(w.Key, keyPrefix); (err != nil || study != after) && !yield(study, err) {
+			study := strings.TrimPrefix(w.Key, keyPrefix)
+			var homes map[string]string
+			if err == nil {
+				homes, err = catalog.HomesOf(ctx, r, study)
+			}
+			if (err != nil || study != after) && !yield(Mark{study, slices.Compact(slices.Sorted(maps.Values(homes)))}, err) {
 				return
 			}
 		}
@@ -166,7 +228,8 @@ func (l *lack) refresh(ctx context.Context, r *catalog.Reader, counted string) (
 		accepted, err = acceptances.Load(ctx, r, acceptedPrefix+l.study)
 		uids = slices.DeleteFunc(uids, accepted.has)
 	}
-	if len(steps) > 0 { // once the catalog has forgotten the steps, only the count is left
+	// A record of release 1.0.0 has only the count, which stays once the catalog has forgotten the steps.
+	if len(steps) > 0 || len(l.UIDs) >= uidsMax {
 		l.OfSteps = 0
 	}
 	l.keep(uids)

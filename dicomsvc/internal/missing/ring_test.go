@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -51,11 +52,14 @@ func (w *world) is(got, want error) {
 
 func image(study string, n int) string { return fmt.Sprint(study, ".1.", n) }
 
+// seriesOf puts a thousand images into each series.
+func seriesOf(study string, n int) string { return fmt.Sprint(study, ".", 1+n/1000) }
+
 // send stores the images from first to last, both included.
 func (w *world) send(study string, first, last int) {
 	for n := first; n <= last; n++ {
 		data, err := dicom.ItemWith(dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.7", dicom.SOPInstanceUID, image(study, n),
-			dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, study+".1", dicom.PatientID, "P"+study,
+			dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, seriesOf(study, n), dicom.PatientID, "P"+study,
 		).Encode(nil, dicom.ExplicitVRLittleEndian)
 		w.is(err, nil)
 		_, err = w.archive.Put(w.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data), CallingAE: "CT"})
@@ -71,13 +75,18 @@ func (w *world) begin(device, study string) func(state string, first, last int) 
 	dicom.SetItems(set, dicom.ScheduledStepAttributesSequence, dicom.ItemWith(dicom.StudyInstanceUID, study))
 	w.is(w.archive.CreatePerformed(w.Context(), p, uid, set), nil)
 	return func(state string, first, last int) {
-		var images []*dicom.Dataset
+		images := map[string][]*dicom.Dataset{}
 		for n := first; n <= last; n++ {
-			images = append(images, dicom.ItemWith(dicom.ReferencedSOPInstanceUID, image(study, n)))
+			images[seriesOf(study, n)] = append(images[seriesOf(study, n)], dicom.ItemWith(dicom.ReferencedSOPInstanceUID, image(study, n)))
 		}
-		set, series := dicom.ItemWith(dicom.PerformedProcedureStepStatus, state), new(dicom.Dataset)
-		dicom.SetItems(series, dicom.ReferencedImageSequence, images...)
-		dicom.SetItems(set, dicom.PerformedSeriesSequence, series)
+		var all []*dicom.Dataset
+		for _, uid := range slices.Sorted(maps.Keys(images)) {
+			series := dicom.ItemWith(dicom.SeriesInstanceUID, uid)
+			dicom.SetItems(series, dicom.ReferencedImageSequence, images[uid]...)
+			all = append(all, series)
+		}
+		set := dicom.ItemWith(dicom.PerformedProcedureStepStatus, state)
+		dicom.SetItems(set, dicom.PerformedSeriesSequence, all...)
 		w.is(w.archive.SetPerformed(w.Context(), p, uid, set), nil)
 	}
 }
@@ -102,7 +111,7 @@ func (w *world) rest() { time.Sleep(10 * time.Second) }
 
 func (w *world) lists(device, want string) {
 	w.Helper()
-	list, err := w.curator.List(w.Context(), admin, device, "", 10)
+	list, _, err := w.curator.List(w.Context(), admin, device, "", 10)
 	got := ""
 	for _, s := range list {
 		got += fmt.Sprint(s.Summary.Study, " ", s.Missing, " ", s.Devices, ";")
@@ -136,9 +145,9 @@ func TestTheCountIsExactAtOnce(t *testing.T) {
 
 		w.rest()
 		var left []string
-		for study, err := range missing.Studies(w.Context(), w.node.Catalog().Reader, "") {
+		for mark, err := range missing.Marks(w.Context(), w.node.Catalog().Reader, "") {
 			w.is(err, nil)
-			left = append(left, study)
+			left = append(left, mark.Study)
 		}
 		if !slices.Equal(left, []string{"2.25.3"}) {
 			w.Errorf("these studies have a record: %q", left)
@@ -168,6 +177,108 @@ func TestAnImageThatCameAgainDoesNotCount(t *testing.T) {
 		w.rest()
 		w.lacks("2.25.1", 1)
 		w.send("2.25.1", 2, 2)
+		w.lacks("2.25.1", 0)
+	})
+}
+
+// move shows a series in another study, or all series if series is empty.
+func (w *world) move(study, series, to string) *catalog.CorrectionRecord {
+	w.Helper()
+	w.rest()
+	made, err := w.archive.Curation().Correct(w.Context(), admin,
+		curate.Decision{Correction: catalog.Correction{Kind: catalog.MoveSeries, Study: study, Series: series, ToUID: to, Why: "test"}})
+	w.is(err, nil)
+	return made
+}
+
+func (w *world) accepts(study string, images int) {
+	w.Helper()
+	if done, err := w.curator.Accept(w.Context(), admin, []string{study}); err != nil || done.Images != images {
+		w.Fatalf("got %+v, error %v; want %d images", done, err, images)
+	}
+	w.lacks(study, 0)
+}
+
+func TestAMergedStudyBringsWhatItLacks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.send("2.25.1", 1, 2)
+		w.announce("CT", "2.25.1", 1, 10)
+		w.send("2.25.2", 1, 1)
+		merge := w.move("2.25.1", "", "2.25.2")
+		w.lacks("2.25.2", 8)
+		w.lacks("2.25.1", 0)
+		w.lists("CT", "2.25.2 8 [CT];")
+		// The record would expire without its study.
+		_, err := w.node.Catalog().Study(w.Context(), "2.25.1")
+		w.is(err, nil)
+
+		_, err = w.archive.Curation().UndoCorrection(w.Context(), admin, merge.Number, "test")
+		w.is(err, nil)
+		w.lacks("2.25.2", 0)
+		w.lacks("2.25.1", 8)
+
+		w.move("2.25.1", "", "2.25.2")
+		w.announce("MR", "2.25.2", 1, 2)
+		w.send("2.25.1", 3, 4)
+		w.lacks("2.25.2", 7)
+		w.rest()
+		w.lists("", "2.25.2 7 [CT MR];")
+		w.accepts("2.25.2", 7)
+		w.send("2.25.1", 5, 5)
+		w.rest()
+		w.lacks("2.25.2", 0)
+	})
+}
+
+func TestAMovedSeriesTakesWhatItLacks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.send("2.25.1", 999, 1000)
+		w.announce("CT", "2.25.1", 999, 1003)
+		w.send("2.25.2", 1, 1)
+		w.move("2.25.1", "2.25.1.2", "2.25.2")
+		w.lacks("2.25.2", 3)
+		w.lacks("2.25.1", 0)
+		w.lists("", "2.25.2 3 [CT];")
+
+		w.announce("CT", "2.25.1", 997, 998)
+		w.lists("", "2.25.1 2 [CT];2.25.2 3 [CT];")
+		w.accepts("2.25.1", 2)
+		w.lacks("2.25.2", 3)
+
+		// Nobody knows the series of an image that a commitment request has announced.
+		w.is(missing.Recount(w.Context(), w.archive.Ring().Records(), admin, "2.25.1", image("2.25.1", 1004)), nil)
+		w.lacks("2.25.1", 1)
+		w.lacks("2.25.2", 4)
+		w.send("2.25.1", 1001, 1004)
+		w.lacks("2.25.1", 0)
+		w.lacks("2.25.2", 0)
+	})
+}
+
+func TestALongListWithoutAStepCanBeFilled(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var uids []string
+		for n := range 4100 { // more than a record holds
+			uids = append(uids, image("2.25.1", n))
+		}
+		w.is(missing.Recount(w.Context(), w.archive.Ring().Records(), admin, "2.25.1", uids...), nil)
+		w.lacks("2.25.1", 4100)
+		w.send("2.25.1", 0, 4)
+		w.lacks("2.25.1", 4095)
+	})
+}
+
+func TestARejectedOrDeletedImageHasArrived(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.send("2.25.1", 1, 2)
+		w.announce("CT", "2.25.1", 1, 2)
+		w.rest()
+		second := curate.Removal{Study: "2.25.1", Instances: []string{image("2.25.1", 2)}}
+		w.is(w.archive.Curation().Reject(w.Context(), admin, second, "113001"), nil)
+		w.rest()
+		w.lacks("2.25.1", 0)
+		w.is(w.archive.Curation().Delete(w.Context(), admin, second, "test", false), nil)
+		w.rest()
 		w.lacks("2.25.1", 0)
 	})
 }

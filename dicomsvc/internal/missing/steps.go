@@ -38,24 +38,26 @@ func studiesIn(created []byte) (studies []string) {
 	return studies
 }
 
-// listed returns the instances that a step announces. A later message replaces an earlier list.
-func (s step) listed() (uids []string) {
+// announced returns what a step lists. A later message replaces an earlier list.
+func (s step) announced() announcement {
+	a := announcement{device: s[0].CallingAE, seriesOf: map[string]string{}}
 	for _, m := range slices.Backward(s) {
 		set, err := decodeSet(m.Body)
 		if err != nil || set.Get(dicom.PerformedSeriesSequence) == nil {
 			continue
 		}
 		for _, series := range dicom.ItemsOf(set, dicom.PerformedSeriesSequence) {
+			seriesUID := series.String(dicom.SeriesInstanceUID)
 			for _, item := range slices.Concat(dicom.ItemsOf(series, dicom.ReferencedImageSequence),
 				dicom.ItemsOf(series, dicom.ReferencedNonImageCompositeSOPInstanceSequence)) {
 				if uid := item.String(dicom.ReferencedSOPInstanceUID); dicom.UsableUID(uid) {
-					uids = append(uids, uid)
+					a.listed, a.seriesOf[uid] = append(a.listed, uid), seriesUID
 				}
 			}
 		}
 		break
 	}
-	return uids
+	return a
 }
 
 func stepsOf(ctx context.Context, r *catalog.Reader, study string) (steps []step, _ error) {
@@ -78,15 +80,16 @@ func stepsOf(ctx context.Context, r *catalog.Reader, study string) (steps []step
 
 // An announcement is what a completed step lists.
 type announcement struct {
-	device string
-	listed []string
+	device   string
+	listed   []string
+	seriesOf map[string]string // by SOP Instance UID
 }
 
 func completedSteps(ctx context.Context, r *catalog.Reader, study string) (list []announcement, _ error) {
 	steps, err := stepsOf(ctx, r, study)
 	for _, s := range steps {
 		if s.state() == catalog.PerformedCompleted {
-			list = append(list, announcement{s[0].CallingAE, s.listed()})
+			list = append(list, s.announced())
 		}
 	}
 	return list, err
