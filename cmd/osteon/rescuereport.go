@@ -20,6 +20,8 @@ func rescueOutcome(r *rescue.Report) error {
 		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", term.ErrPartly, r.Unread)
 	case r.Unsealed > r.UnsealedRescued:
 		return fmt.Errorf("%w: %d unsealed instances are missing, or were deleted after the backup; keep the disks, and try again with --identity, without --keys, and with the directories of more nodes", term.ErrPartly, r.Unsealed-r.UnsealedRescued)
+	case r.NotWrittenInDoubt > 0:
+		return fmt.Errorf("%w: %d instances were not written, although the ring may have shown them; repeat the command with --rejected DIR, and check the files there", term.ErrPartly, r.NotWrittenInDoubt)
 	case len(r.Uncorrected) > 0:
 		return fmt.Errorf("%w: %d studies lack some of their corrections; check the studies under uncorrected in report.json", term.ErrPartly, len(r.Uncorrected))
 	case len(r.PatientConflicts) > 0:

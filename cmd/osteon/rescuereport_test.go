@@ -15,6 +15,7 @@ func TestARescueWithMissingImagesOrConflictingPatientsIsPartial(t *testing.T) {
 		"3 instances were not rescued": {LostPacks: 1, LostInstances: 3},
 		"2 instances in journals":      {Unread: 2},
 		"2 unsealed instances":         {Unsealed: 3, UnsealedRescued: 1},
+		"2 instances were not written": {NotWritten: 3, NotWrittenInDoubt: 2},
 		"under shared_ids":             {SharedIDs: studies},
 		"under uncorrected":            {Uncorrected: studies},
 		"under patient_conflicts":      {CheckPatient: studies, PatientConflicts: studies},

@@ -23,9 +23,15 @@ const formerRejectedDir = "rejected"
 // ErrNoPlace says that files must leave Config.Out, and that Config.Rejected is empty.
 var ErrNoPlace = errors.New("the output has files of an earlier rescue that the ring did not show")
 
+// servedAs returns the UID that a decision gave to a version, or else its own.
+func (r *run) servedAs(in *erasure.ManifestInstance) string {
+	return cmp.Or(r.table.amended.served[in.Version].ServedAs, in.SOPInstanceUID)
+}
+
 // served reports whether a version is the one that the ring served under its UID. isKnown is false if
 // neither a decision nor a current catalog tells.
-func (r *run) served(ctx context.Context, in *erasure.ManifestInstance, uid string) (isServed, isKnown bool) {
+func (r *run) served(ctx context.Context, in *erasure.ManifestInstance) (isServed, isKnown bool) {
+	uid := r.servedAs(in)
 	if decided, ok := r.table.amended.names[uid]; ok {
 		return decided == in.Version, true
 	}
@@ -37,6 +43,18 @@ func (r *run) served(ctx context.Context, in *erasure.ManifestInstance, uid stri
 		r.cfg.Log.Warn("the served version was not read from the catalog; using the first one", "err", err)
 	}
 	return shown.Instance.Version == in.Version, err == nil
+}
+
+// mayHaveShown reports whether the ring may have shown a version that rescue sets apart. A version that
+// the catalog lacks may be a device's correction, and an expired image may have been sent again.
+func (r *run) mayHaveShown(ctx context.Context, in *erasure.ManifestInstance, rejected catalog.Reason, isKnown bool) bool {
+	if r.cfg.Catalog == nil {
+		return true
+	} else if rejected != 0 && rejected != catalog.RejectedAsExpired {
+		return false
+	}
+	_, err := r.cfg.Catalog.Find(ctx, in.Version)
+	return err != nil || rejected == 0 && !isKnown || rejected != 0 && r.tableNewer
 }
 
 // setApart moves a file or a folder that an earlier rescue wrote to Config.Out into Config.Rejected.

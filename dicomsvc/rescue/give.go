@@ -29,7 +29,7 @@ type Given struct {
 	vouched bool
 	comment string // of the peer
 
-	needsVoucher bool // without it, the peer may give the instance to another patient
+	needsVoucher bool // without it, the peer may give the instance to another patient, or serve a further version
 }
 
 // WriteTo writes the data set. It fails at its end when that is not what was received: whoever takes it must not keep it then.
@@ -54,9 +54,10 @@ const (
 // give has Config.Store take an instance.
 func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance, out leaving) error {
 	arrival := r.vouch(ctx, at, in, out)
+	isServed, isKnown := r.served(ctx, in)
 	for try := 0; ; try++ {
 		g := &Given{SOPClassUID: in.SOPClassUID, SOPInstanceUID: out.uid, TransferSyntaxUID: in.TransferSyntaxUID, out: out, key: r.table.MACKey, voucher: arrival}
-		g.needsVoucher = r.needsIssuers || out.identity.lacksIssuer() && r.patients.shares(out.identity)
+		g.needsVoucher = isKnown && !isServed || r.needsIssuers || out.identity.lacksIssuer() && r.patients.shares(out.identity)
 		err := r.cfg.Store(ctx, g)
 		switch {
 		case errors.Is(err, ErrWithheld) && r.needsIssuers && !g.vouched:

@@ -2,6 +2,7 @@ package rescue
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -109,7 +110,7 @@ func TestWhatTheRingDidNotShowStaysOutOfTheOutput(t *testing.T) {
 		cfg.Rejected = rejected
 		return Run(t.Context(), cfg)
 	}
-	if r, err := run(""); err != nil || b.images() != "2" || r.NotWritten != 2 || r.Rejected != 1 || r.Further != 1 {
+	if r, err := run(""); err != nil || b.images() != "2" || r.NotWritten != 2 || r.NotWrittenInDoubt != 2 || r.Rejected != 1 || r.Further != 1 {
 		t.Fatalf("without a second place: got %q, %+v, %v", b.images(), r, err)
 	}
 	hashed := fmt.Sprintf("2-%.8x", sha256.Sum256(further.data))
@@ -132,5 +133,29 @@ func TestWhatTheRingDidNotShowStaysOutOfTheOutput(t *testing.T) {
 		if _, err := run("apart"); err != nil || b.images() != want || exists(b.fs, "out/rejected") {
 			t.Errorf("%s: got %q, %v; want %q", to, b.images(), err, want)
 		}
+	}
+}
+
+func TestADecisionSaysWhichVersionsLeave(t *testing.T) {
+	t.Parallel()
+	b, dropped, chosen, both := newBones(t), newVersion("1.2.1.1", 1, 100), newVersion("1.2.1.1", 2, 200), newVersion("1.2.1.1", 3, 300)
+	b.seal("1.2", dropped, chosen, both)
+	b.amended = []catalog.Amended{{Version: chosen.id, ServedAs: "1.2.1.1"}, {Version: both.id, ServedAs: "1.2.1.9"}}
+	cfg := b.withJournal()
+	cfg.Original, cfg.Rejected = true, ""
+	if r, err := Run(t.Context(), cfg); err != nil || b.images() != "1 9" || r.NotWritten != 1 {
+		t.Errorf("the originals are %q, %+v, %v; want the two that the ring showed", b.images(), r, err)
+	}
+	var sent []int64
+	cfg = b.withJournal()
+	cfg.Original, cfg.Store = true, func(_ context.Context, g *Given) error {
+		if g.MustWithhold() {
+			return ErrWithheld
+		}
+		sent = append(sent, g.out.size)
+		return nil
+	}
+	if r, err := Run(t.Context(), cfg); err != nil || len(sent) != 2 || slices.Contains(sent, int64(len(dropped.data))) || r.Withheld["1.2"] != 1 {
+		t.Errorf("another archive gets the sizes %v, %+v, %v; want the two that the ring showed", sent, r, err)
 	}
 }

@@ -61,6 +61,8 @@ type Report struct {
 	RejectedStudies []RejectedStudy `json:"rejected_studies,omitempty"`
 	// NotWritten are those of Rejected and Further that have no file, because Config.Rejected is empty.
 	NotWritten int `json:"not_written,omitempty"`
+	// NotWrittenInDoubt are those of NotWritten that the ring may have shown.
+	NotWrittenInDoubt int `json:"not_written_in_doubt,omitempty"`
 	// Overruled holds, by study, the instances that the ring showed although a note rejects them. Such
 	// a note is withheld, together with the instances that it still rejects.
 	Overruled map[string][]string `json:"overruled,omitempty"`

@@ -124,12 +124,12 @@ func (r *run) save(ctx context.Context, in *erasure.ManifestInstance, out leavin
 	fs, skip := r.cfg.FS, int64(len(meta))
 	// A file keeps its name when it gets its issuer.
 	bare := cmp.Or(out.bare, &out)
-	base := fs.PathJoin(FileName(out.study), FileName(out.series), FileName(out.uid))
+	base := fs.PathJoin(FileName(out.study), FileName(out.series), FileName(r.servedAs(in)))
 	name, beside := base+".dcm", fmt.Sprintf("%s-%x.dcm", base, bare.digest[:8])
 	isOwn := func(path string) bool { return r.holds(path, skip, out) || r.holds(path, skip, *bare) }
 	isTaken := func(path string) bool { return exists(fs, path) && !isOwn(path) }
 	folder, path := reasonWords[out.rejected], fs.PathJoin(r.cfg.Out, name)
-	isServed, isKnown := r.served(ctx, in, out.uid)
+	isServed, isKnown := r.served(ctx, in)
 	switch {
 	case out.rejected != 0:
 		err = r.setApart(name, fs.PathJoin(folder, name))
@@ -154,7 +154,9 @@ func (r *run) save(ctx context.Context, in *erasure.ManifestInstance, out leavin
 		r.report.Further++
 	}
 	if isShown = folder == ""; !isShown && r.cfg.Rejected == "" {
-		r.report.NotWritten++
+		if r.report.NotWritten++; r.mayHaveShown(ctx, in, out.rejected, isKnown) {
+			r.report.NotWrittenInDoubt++
+		}
 		return false, false, nil
 	}
 	if r.holds(path, skip, out) {
