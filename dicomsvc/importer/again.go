@@ -25,7 +25,14 @@ type precedent struct {
 // precedentFor returns the precedent of a file, or nil if it has none.
 func (r *run) precedentFor(ctx context.Context, header *dicom.Dataset, held holding) (*precedent, error) {
 	for _, version := range held.versions {
-		if p, err := r.precedentIn(ctx, version, header); p != nil || err != nil {
+		// If the stored file cannot be read, this import may be what brings it back.
+		switch p, err := r.precedentIn(ctx, version, header); {
+		case err != nil && r.target != nil:
+			t := r.target.filing(catalog.RuleOf(r.cfg.Catalog), subjectOf(header).traits())
+			return &precedent{issuer: t.key.Issuer, as: t, at: version.Instance.ReceivedAt}, nil
+		case err != nil && admits(patientOf(header), version.Instance.PatientKey):
+			return &precedent{issuer: version.Instance.PatientKey.Issuer}, nil
+		case p != nil || err != nil:
 			return p, err
 		}
 	}

@@ -139,10 +139,8 @@ func (s *server) instance(ctx context.Context, l catalog.Shown) (in *retrieve.In
 		return in, nil
 	}
 	if s.study != l.StudyInstanceUID {
-		if s.ranks, err = s.finder.ranksIn(ctx, s.reader, s.finder.source, l.StudyInstanceUID); err != nil {
-			s.ranks, err = s.finder.ranksIn(ctx, s.reader, nil, l.StudyInstanceUID) // an unreadable report must not hold up the study
-		}
-		if err != nil {
+		// An unreadable report gives ranks with its error. It must not hold up the study.
+		if s.ranks, err = s.finder.ranksIn(ctx, s.reader, s.finder.source, l.StudyInstanceUID); err != nil && s.ranks == nil {
 			return nil, err
 		}
 		s.study = l.StudyInstanceUID

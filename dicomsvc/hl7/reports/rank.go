@@ -13,18 +13,17 @@ import (
 )
 
 // Rank says which content includes each series of a study that is not images. It is a query.Ranker.
+// If a header cannot be read, it returns the error together with what the others say.
 func Rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string) (query.Ranks, error) {
 	return rank(ctx, r, source, study, map[string]string{})
 }
 
 // ReplacedByDevices maps each instance that a device has replaced to the series of its current version.
-// It also has each series in which all instances are replaced. It marks nothing if a header cannot be
+// It also has each series in which all instances are replaced. It passes over a header that cannot be
 // read, because a report must not hold up a search.
 func ReplacedByDevices(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string) map[string]string {
 	successors := map[string]string{}
-	if _, err := rank(ctx, r, source, study, successors); err != nil {
-		return nil
-	}
+	_, _ = rank(ctx, r, source, study, successors)
 	return successors
 }
 
@@ -56,10 +55,9 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 			}
 		}
 	}
+	var unread error
 	if source != nil {
-		if err := rankByHeaders(ctx, r, source, notes, ranks, successors); err != nil {
-			return nil, err
-		}
+		unread = rankByHeaders(ctx, r, source, notes, ranks, successors)
 	}
 	for _, m := range notes { // a series leaves if one of its instances does
 		if rank, series := ranks[m.SOPInstanceUID], ranks[m.SeriesInstanceUID]; series != "" && !rank.Includes(series) {
@@ -72,9 +70,12 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 		}
 	}
 	if len(ours) == 0 {
-		return ranks, nil
+		return ranks, unread
 	}
 	versions, err := List(ctx, r, study)
+	if err != nil {
+		return nil, err
+	}
 	for _, v := range versions {
 		for _, series := range v.Series() {
 			if v.Superseded {
@@ -87,7 +88,7 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 	for _, m := range ours {
 		ranks[m.SOPInstanceUID] = ranks[m.SeriesInstanceUID]
 	}
-	return ranks, err
+	return ranks, unread
 }
 
 // rankOf judges an object from a device. A document needs no Verification Flag (PS3.3 §C.24.2).
@@ -112,7 +113,7 @@ const (
 // rankByHeaders reads what the catalog does not keep of final objects: their Preliminary Flag and their
 // predecessors (PS3.3 §C.17.2). A final object also replaces what its predecessors have replaced.
 func rankByHeaders(ctx context.Context, r *catalog.Reader, source *retrieve.Source, notes []*catalog.Match,
-	ranks query.Ranks, successors map[string]string) error {
+	ranks query.Ranks, successors map[string]string) (unread error) {
 	titles, seriesOf, next := map[string]string{}, map[string]string{}, map[string]string{}
 	var pending []string
 	for _, m := range notes {
@@ -124,12 +125,13 @@ func rankByHeaders(ctx context.Context, r *catalog.Reader, source *retrieve.Sour
 	for ; len(pending) > 0; pending = pending[1:] {
 		uid := pending[0]
 		shown, err := r.ServedAs(ctx, uid)
-		if err != nil {
-			return err
+		var header *dicom.Dataset
+		if err == nil {
+			header, err = source.Header(ctx, source.Shown(shown, false), dicom.LeanLimits)
 		}
-		header, err := source.Header(ctx, source.Shown(shown, false), dicom.LeanLimits)
 		if err != nil {
-			return err
+			unread = err
+			continue
 		} else if header.String(dicom.PreliminaryFlag) == "PRELIMINARY" && ranks[uid] != access.ContentAll {
 			ranks[uid] = access.ContentCurrent
 			continue
@@ -149,7 +151,7 @@ func rankByHeaders(ctx context.Context, r *catalog.Reader, source *retrieve.Sour
 		}
 		successors[former] = seriesOf[current]
 	}
-	return nil
+	return unread
 }
 
 func codeIn(set *dicom.Dataset, sequence dicom.Tag) string {
