@@ -152,32 +152,73 @@ func TestAFileThatComesBackUnderItsForeignIDIsTheStoredObject(t *testing.T) {
 	c.awaitQuestions(2, "--kind=digest")
 }
 
-func TestADeviceWithoutAnIssuerCanTellEqualIDsApart(t *testing.T) {
+func TestTwoPeopleDoNotLeaveUnderOneID(t *testing.T) {
 	t.Parallel()
 	c := newEmptyClinic(t)
-	exams := []struct{ who, registered, want string }{
-		{"6002 - ELM^RALF 19800808 M", "EAST", "EAST"}, {"6002 - ASH^ROSA 19430506 F", "WEST", "WEST"}, {"6003 - OAK^OLAF 19550607 M", "WEST", ""},
+	var files []instance
+	for i, e := range [][2]string{
+		{"6002 - ELM^RALF 19800808 M", "--issuer EAST"}, {"6002 - ASH^ROSA 19430506 F", "--issuer WEST"},
+		{"6003 - OAK^OLAF 19550607 M", "--issuer EAST"}, {"6003 - OAK^OLAF 19550607 M", ""},
+		{"6004 - FIR^FRITZ 19610203 M", "--issuer EAST"}, {"6004 - YEW^YVONNE 19990909 F", ""},
+	} {
+		c.does("ae add TEST --from 127.0.0.1 --replace " + e[1])
+		c.examine(i+1, e[0])
+		files = append(files, examOf(t, i+1, e[0]))
 	}
-	for i, e := range exams {
-		c.does("ae add TEST --from 127.0.0.1 --replace --issuer " + e.registered)
-		c.examine(i+1, e.who)
-	}
-	for _, flag := range []string{"", "--keep-foreign-ids"} {
-		c.does("ae add TEST --from 127.0.0.1 --replace " + flag)
-		for i, e := range exams {
-			sent := examOf(t, i+1, e.who)
-			data, err := get(t.Context(), c.node, sent)
-			d, unread := dicom.Decode(data, sent.syntax, dicom.Limits{})
+	for _, tt := range []struct{ setup, want string }{
+		{"ae add EASTCT --from 10.1.0.1 --issuer EAST", "6002/EAST 6002/WEST 6003/EAST 6003/ 6004/EAST 6004/"},
+		{"ae add WESTCT --from 10.2.0.1 --issuer WEST", "XEAST-6002/EAST XWEST-6002/WEST 6003/EAST 6003/ XEAST-6004/EAST 6004/"},
+		{"ae add TEST --from 127.0.0.1 --replace --issuer EAST", "6002/ XWEST-6002/WEST 6003/ 6003/ 6004/ X-6004/"},
+		{"ae add TEST --from 127.0.0.1 --replace --keep-foreign-ids", "6002/ 6002/ 6003/ 6003/ 6004/ 6004/"},
+	} {
+		c.does(tt.setup)
+		var got []string
+		var prefixed []instance
+		for _, in := range files {
+			var err error
+			in.data, err = get(t.Context(), c.node, in)
+			d, unread := dicom.Decode(in.data, in.syntax, dicom.Limits{})
 			if err != nil || unread != nil {
 				t.Fatal(err, unread)
 			}
-			if e.want == "" || flag != "" {
-				if !slices.Equal(data, sent.data) {
-					t.Errorf("%q %s: the file has changed", flag, e.who)
-				}
-			} else if id, issuer := d.String(dicom.PatientID), d.String(dicom.IssuerOfPatientID); id != "6002" || issuer != e.want {
-				t.Errorf("%s leaves as %s of %q", e.who, id, issuer)
+			if got = append(got, d.String(dicom.PatientID)+"/"+d.String(dicom.IssuerOfPatientID)); got[len(got)-1][0] == 'X' {
+				prefixed = append(prefixed, in)
 			}
 		}
+		if strings.Join(got, " ") != tt.want {
+			t.Errorf("after %s: got %s, want %s", tt.setup, got, tt.want)
+		}
+		if len(prefixed) > 0 {
+			wantIDsToAgree(t, c, prefixed)
+		}
+	}
+}
+
+func TestANewObjectUnderAForeignIDIsAQuestion(t *testing.T) {
+	t.Parallel()
+	c, files := newTwoHospitals(t)
+	made := examOf(t, 9, "XFAR-WEST-60-1 FAR-WEST ELM^EDNA 19550607 F", dicom.StudyInstanceUID, files[3].study)
+	if got, err := store(t.Context(), c.node, made); err != nil {
+		t.Fatal(got, err)
+	}
+	if q := c.awaitQuestions(1, "--kind=patient"); q[0].Study != files[3].study {
+		t.Errorf("the question is %+v", q[0])
+	}
+}
+
+func TestAnotherRingGetsNoPrefix(t *testing.T) {
+	t.Parallel()
+	old, c := newEmptyClinic(t), newEmptyClinic(t)
+	old.examine(1, "6002 WEST ASH^ROSA 19430506 F")
+	old.does("ae add OSTEON --alias OLD --from 127.0.0.1 --allow query,retrieve --issuer EAST")
+	c.does("ae add OLD --address "+old.node.DIMSE, "migrate start OLD")
+	var data []byte
+	in := examOf(t, 1, "6002 WEST ASH^ROSA 19430506 F")
+	(&testRing{t: t}).eventually("the study is copied", func() bool {
+		data, _ = get(t.Context(), c.node, in)
+		return len(data) > 0
+	})
+	if strings.Contains(string(data), "XWEST") {
+		t.Error("the other ring has stored the study under a prefix")
 	}
 }

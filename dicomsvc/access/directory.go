@@ -50,6 +50,18 @@ func (d Directory) Sender(p catalog.Principal) (ae catalog.AE) {
 	return ae
 }
 
+// Hospitals returns the issuers of the registered AEs.
+func (d Directory) Hospitals() map[string]bool {
+	issuers := map[string]bool{}
+	if d.All != nil {
+		for _, ae := range d.All() {
+			issuers[ae.Issuer] = true
+		}
+	}
+	delete(issuers, "")
+	return issuers
+}
+
 // Charset returns the character set that the sender of an instance is registered with, or "".
 func (d Directory) Charset(in *catalog.Instance) string {
 	if in.CallingAE == "" {

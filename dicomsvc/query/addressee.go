@@ -32,31 +32,48 @@ const defaultPrefix = "X"
 type Addressee struct {
 	finder *Finder
 	ae     catalog.AE
+	// hospitals holds the issuers of the registered AEs, if there are several and the device has none.
+	hospitals map[string]bool
 
 	mu    sync.Mutex
 	study string // the last one, with its answer
 	from  catalog.PatientKey
 	own   catalog.PatientKey
-	// lastID is the last Patient ID that sharesID has looked up, and isShared is its answer.
-	lastID   string
-	isShared bool
+	// sharers is the last answer of sharersOf, which was about sharing.
+	sharing catalog.PatientKey
+	sharers map[string]bool
 }
 
 // Addressee returns the addressee with an AE title.
 func (f *Finder) Addressee(title string) *Addressee {
 	ae, _ := f.guard.Directory().Lookup(title)
 	ae.ForeignPrefix = cmp.Or(ae.ForeignPrefix, defaultPrefix)
-	return &Addressee{finder: f, ae: ae}
+	a := &Addressee{finder: f, ae: ae}
+	if ae.Issuer == "" && !ae.KeepsForeignIDs {
+		if all := f.guard.Directory().Hospitals(); len(all) > 1 {
+			a.hospitals = all
+		}
+	}
+	return a
+}
+
+// RingAddresseeOf is AddresseeOf for another ring that retrieves. A ring tells issuers apart and would
+// store a prefix for good, so it gets none by default.
+func RingAddresseeOf(s *Service, title string) *Addressee {
+	ae, _ := s.finder.guard.Directory().Lookup(title)
+	return &Addressee{finder: s.finder, ae: ae}
 }
 
 // AddresseeOf is Finder.Addressee.
 func AddresseeOf(s *Service, title string) *Addressee { return s.finder.Addressee(title) }
 
 // rewrites reports whether the device gets foreign patients under other IDs. a may be nil.
-func (a *Addressee) rewrites() bool { return a != nil && a.ae.Issuer != "" && !a.ae.KeepsForeignIDs }
+func (a *Addressee) rewrites() bool {
+	return a != nil && (a.ae.Issuer != "" || a.hospitals != nil) && !a.ae.KeepsForeignIDs
+}
 
-// For returns an instance as the device must get it. A device with an issuer gets a foreign patient
-// under another ID. A device without one gets the patient's issuer if several patients have the ID.
+// For returns an instance as the device must get it. A foreign patient leaves under another ID.
+// A device without an issuer also gets the patient's issuer if several patients have the ID.
 // a may be nil.
 func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.Instance, error) {
 	whose := in.Whose()
@@ -64,8 +81,10 @@ func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.I
 		whose.Patient = named // a stray's file may not show a merge
 	}
 	to, isForeign, err := a.patientFor(ctx, in.ShownIn(), whose)
-	if a != nil && a.ae.Issuer == "" && !a.ae.KeepsForeignIDs {
-		isForeign, err = a.sharesID(ctx, to)
+	if err == nil && !isForeign && to.ID != "" && to.Issuer != "" && a != nil && a.ae.Issuer == "" && !a.ae.KeepsForeignIDs {
+		var others map[string]bool
+		others, err = a.sharersOf(ctx, in.ShownIn(), to)
+		isForeign = len(others) > 0
 	}
 	if err != nil {
 		return nil, err
@@ -75,31 +94,23 @@ func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.I
 	return retrieve.ForReceiver(a.finder.source, in, to), nil
 }
 
-// sharesID reports whether a patient has an issuer, and another patient has the same ID.
-func (a *Addressee) sharesID(ctx context.Context, key catalog.PatientKey) (bool, error) {
-	if key.Issuer == "" || key.ID == "" {
-		return false, nil
-	}
+// sharersOf is catalog.SharersOf for the patient of a study, which may be empty.
+func (a *Addressee) sharersOf(ctx context.Context, study string, key catalog.PatientKey) (map[string]bool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.lastID == key.ID {
-		return a.isShared, nil
+	if a.sharing == key {
+		return a.sharers, nil
 	}
-	r, done, err := a.finder.backlog.Reader()
+	r, done, err := a.finder.backlog.ReaderOf(ctx, backlog.OutlineOf(study))
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	defer done()
-	patients := 0
-	q := &catalog.Query{Level: catalog.LevelPatient, Limit: 2, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-	for _, err := range r.Search(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, q) {
-		if err != nil {
-			return false, err
-		}
-		patients++
+	others, err := catalog.SharersOf(ctx, r, key)
+	if err == nil {
+		a.sharing, a.sharers = key, others
 	}
-	a.lastID, a.isShared = key.ID, patients > 1
-	return a.isShared, nil
+	return others, err
 }
 
 // Rename gives a match the patient that For gives its files, and returns that patient. a may be nil.
@@ -122,18 +133,30 @@ func (a *Addressee) patientFor(ctx context.Context, study string, whose catalog.
 	if !a.rewrites() || from.ID == "" || from.Issuer == a.ae.Issuer {
 		return from, false, nil
 	}
-	if !whose.Stray {
+	if a.ae.Issuer == "" && !a.hospitals[from.Issuer] {
+		return from, false, nil
+	}
+	if !whose.Stray && a.ae.Issuer != "" {
 		if to, err = a.ownID(ctx, study, from); err != nil {
+			return from, false, err
+		} else if to.ID != "" {
+			if to.ID == from.ID && from.Issuer == "" {
+				return from, false, nil
+			}
+			return to, true, nil
+		}
+	}
+	// If one side has no issuer, only another person under the same ID shows that it may be foreign.
+	if a.ae.Issuer == "" || from.Issuer == "" {
+		others, err := a.sharersOf(ctx, study, from)
+		for issuer, isStranger := range others {
+			isForeign = isForeign || isStranger && (a.ae.Issuer == "" || a.ae.Issuer == issuer)
+		}
+		if !isForeign || err != nil {
 			return from, false, err
 		}
 	}
-	switch {
-	case to.ID == from.ID && from.Issuer == "", to.ID == "" && from.Issuer == "":
-		return from, false, nil // nothing says that it is another hospital's
-	case to.ID == "":
-		to = catalog.PatientKey{ID: a.prefixed(from), Issuer: from.Issuer}
-	}
-	return to, true, nil
+	return catalog.PatientKey{ID: a.prefixed(from), Issuer: from.Issuer}, true, nil
 }
 
 // Widen makes a query for one Patient ID find the foreign patients who leave under that ID. The
@@ -179,9 +202,11 @@ func (a *Addressee) behind(ctx context.Context, asked catalog.PatientKey, withLi
 		return nil, nil
 	}
 	patients, err := a.unprefixed(asked.ID)
-	patients = slices.DeleteFunc(patients, func(k catalog.PatientKey) bool { return asked.Issuer != "" && k.Issuer != asked.Issuer })
+	patients = slices.DeleteFunc(patients, func(k catalog.PatientKey) bool {
+		return asked.Issuer != "" && k.Issuer != asked.Issuer || a.ae.Issuer == "" && !a.hospitals[k.Issuer]
+	})
 	own := catalog.PatientKey{ID: asked.ID, Issuer: a.ae.Issuer}
-	if err != nil || asked.Issuer != "" && asked != own {
+	if err != nil || own.Issuer == "" || asked.Issuer != "" && asked != own {
 		return patients, err
 	}
 	if (withLinks || len(patients) > 0) && a.finder.identities != nil {
@@ -208,7 +233,7 @@ func (a *Addressee) unprefixed(id string) (keys []catalog.PatientKey, _ error) {
 	if !isPrefixed {
 		return nil, nil
 	}
-	for i := 1; i < len(rest)-1; i++ {
+	for i := range len(rest) - 1 {
 		if rest[i] == '-' {
 			keys = append(keys, catalog.PatientKey{Issuer: rest[:i], ID: rest[i+1:]})
 		}
@@ -259,6 +284,9 @@ func (a *Addressee) ownID(ctx context.Context, study string, from catalog.Patien
 // prefixed returns a foreign ID. It includes the issuer, because two foreign hospitals use the same
 // numbers too.
 func (a *Addressee) prefixed(key catalog.PatientKey) string {
+	if a.ae.ForeignPrefix == "" { // for a ring
+		return key.ID
+	}
 	if id := a.ae.ForeignPrefix + key.Issuer + "-" + key.ID; utf8.RuneCountInString(id) <= idRunesMax {
 		return id
 	}

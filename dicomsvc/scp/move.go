@@ -12,7 +12,6 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
-	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 )
@@ -40,8 +39,7 @@ func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progre
 	defer t.stop()
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()
-	t.to = query.AddresseeOf(s.cfg.Archive.Queries(), r.Destination)
-	t.rules = query.RulerOf(s.cfg.Archive.Queries(), r.Destination)
+	t.addressTo(r.Destination)
 	m := &move{transfer: t, request: r, addresses: addresses}
 	err = t.rounds(ctx, func() error { return m.run(ctx, work) })
 	result := t.result(ctx)

@@ -147,6 +147,15 @@ func (s *Server) begin(ctx context.Context, r *dimse.FindRequest, operation uint
 	return t, nil
 }
 
+// addressTo names the AE that gets the instances.
+func (t *transfer) addressTo(title string) {
+	queries := t.server.cfg.Archive.Queries()
+	t.to, t.rules = query.AddresseeOf(queries, title), query.RulerOf(queries, title)
+	if t.isForRing {
+		t.to = query.RingAddresseeOf(queries, title)
+	}
+}
+
 func (t *transfer) collect(ctx context.Context, sel query.Selection) error {
 	shared := map[string]string{}
 	share := func(s string) string {
@@ -319,8 +328,7 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 	}
 	defer t.stop()
 	g.AssumeRoles()
-	t.to = query.AddresseeOf(s.cfg.Archive.Queries(), t.caller.title)
-	t.rules = query.RulerOf(s.cfg.Archive.Queries(), t.caller.title)
+	t.addressTo(t.caller.title)
 	t.bare = r.SOPClass == dimse.WithoutBulkDataGet
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()

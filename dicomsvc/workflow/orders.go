@@ -93,28 +93,16 @@ func (o Orders) isNumberOf(ctx context.Context, r *catalog.Reader, study string,
 		stored, _, err := r.StudyAsStored(ctx, study)
 		if err != nil {
 			return false, err
-		} else if o.hospitals()[stored.PatientKey.Issuer] {
+		} else if o.Service.cfg.Guard.Directory().Hospitals()[stored.PatientKey.Issuer] {
 			patients = []catalog.PatientKey{stored.PatientKey}
 		}
 	}
 	// Without an issuer, any of several hospitals may have given the number. The patient must fit.
-	if patients[0].Issuer == "" && number.Issuer == "" && len(o.hospitals()) > 1 &&
+	if patients[0].Issuer == "" && number.Issuer == "" && len(o.Service.cfg.Guard.Directory().Hospitals()) > 1 &&
 		(!isSameID || catalog.RuleOf(o.Service.cfg.Catalog).Conflict(catalog.TraitsIn(entry), claim.Own)) {
 		return false, nil
 	}
 	return o.sharesIssuer(entry, number, patients...), nil
-}
-
-// hospitals returns the issuers of the registered AEs.
-func (o Orders) hospitals() map[string]bool {
-	issuers := map[string]bool{}
-	if all := o.Service.cfg.Guard.Directory().All; all != nil {
-		for _, ae := range all() {
-			issuers[ae.Issuer] = true
-		}
-	}
-	delete(issuers, "")
-	return issuers
 }
 
 func withUID(ctx context.Context, r *catalog.Reader, uid string) (entries []*dicom.Dataset, _ error) {

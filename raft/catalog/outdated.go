@@ -3,6 +3,8 @@ package catalog
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 )
 
 // This file answers what a copy outside the ring needs to know about a study.
@@ -61,27 +63,48 @@ func SharedIDOf(ctx context.Context, r *Reader, uid string) (s SharedID, err err
 		if study == nil || err != nil || study.patient.ID == "" {
 			return err
 		}
-		s.Patient = study.patient
-		c, err := v.scanPrefix(appendKeyString(keyOf(tablePatient), s.Patient.ID))
-		if err != nil {
-			return err
-		}
-		defer c.close()
-		for c.next() {
-			issuer, ok := keyStringAt(c.key, 1)
-			if !ok {
-				return fmt.Errorf("%w key of a patient", ErrMalformed)
-			} else if issuer == s.Patient.Issuer {
-				continue
-			}
-			other, err := decodePatientRow(PatientKey{ID: s.Patient.ID, Issuer: issuer}, c.value)
-			if err != nil {
-				return err
-			}
-			s.IsShared = true
-			s.WithStranger = s.WithStranger || v.relate(likenessOf(other.names, other.set), likenessOf(study.names, study.patientSet)) == inConflict
-		}
-		return c.err
+		others, err := v.sharers(study.patient, likenessOf(study.names, study.patientSet))
+		s = SharedID{study.patient, len(others) > 0, slices.Contains(slices.Collect(maps.Values(others)), true)}
+		return err
 	})
 	return s, err
+}
+
+// SharersOf returns the other issuers who have a patient with the ID of key. The value is true if the
+// descriptions of the two patients contradict each other.
+func SharersOf(ctx context.Context, r *Reader, key PatientKey) (others map[string]bool, err error) {
+	err = r.read(ctx, func(v *view) error {
+		own, err := v.patientRow(key)
+		if err != nil {
+			return err
+		} else if own == nil { // only a stray instance names the patient
+			own = new(patientRow)
+		}
+		others, err = v.sharers(key, likenessOf(own.names, own.set))
+		return err
+	})
+	return others, err
+}
+
+func (v *view) sharers(key PatientKey, own likeness) (map[string]bool, error) {
+	c, err := v.scanPrefix(appendKeyString(keyOf(tablePatient), key.ID))
+	if err != nil {
+		return nil, err
+	}
+	defer c.close()
+	others := map[string]bool{}
+	for c.next() {
+		issuer, ok := keyStringAt(c.key, 1)
+		if !ok {
+			return nil, fmt.Errorf("%w key of a patient", ErrMalformed)
+		} else if issuer == key.Issuer {
+			continue
+		}
+		other, err := decodePatientRow(PatientKey{ID: key.ID, Issuer: issuer}, c.value)
+		if err != nil {
+			return nil, err
+		}
+		others[issuer] = v.relate(likenessOf(other.names, other.set), own) == inConflict
+	}
+	return others, c.err
 }
