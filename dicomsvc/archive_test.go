@@ -22,6 +22,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -198,7 +199,7 @@ func (s *solo) get(sel query.Selection) [][]byte {
 	s.t.Helper()
 	ctx := context.Background()
 	var out [][]byte
-	for in, err := range s.archive.Instances(ctx, anyone, sel) {
+	for in, err := range verdict.Aside(s.archive.Instances(ctx, anyone, sel)) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -221,7 +222,7 @@ func (s *solo) get(sel query.Selection) [][]byte {
 func (s *solo) count(level catalog.Level, keys ...catalog.Key) int {
 	s.t.Helper()
 	n := 0
-	for _, err := range s.archive.Search(context.Background(), anyone, &catalog.Query{Level: level, Keys: keys, Relational: true}) {
+	for _, err := range verdict.Aside(s.archive.Search(context.Background(), anyone, &catalog.Query{Level: level, Keys: keys, Relational: true})) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -315,7 +316,7 @@ func nativePixelsInACompressedSyntax(t *testing.T, path string) {
 		if err != nil || r.Outcome.Warns() {
 			t.Fatalf("named %s: %v, %v", syntax, r.Outcome, err)
 		}
-		for in, err := range s.archive.Instances(t.Context(), anyone, query.Selection{SOPInstanceUIDs: []string{r.SOPInstanceUID}}) {
+		for in, err := range verdict.Aside(s.archive.Instances(t.Context(), anyone, query.Selection{SOPInstanceUIDs: []string{r.SOPInstanceUID}})) {
 			if err != nil || in.TransferSyntaxUID != dicom.ExplicitVRLittleEndian {
 				t.Errorf("named %s: served in %s, %v, want Explicit VR Little Endian", syntax, in.TransferSyntaxUID, err)
 			}

@@ -22,6 +22,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -438,7 +439,7 @@ func (m *member) mustPut(b []byte) ingest.PutResult {
 // fetch returns the served bytes of one instance as the node gives them.
 func (m *member) fetch(sop string) ([]byte, error) {
 	ctx := context.Background()
-	for in, err := range m.archive.Instances(ctx, anyone, query.Selection{SOPInstanceUIDs: []string{sop}}) {
+	for in, err := range verdict.Aside(m.archive.Instances(ctx, anyone, query.Selection{SOPInstanceUIDs: []string{sop}})) {
 		if err != nil {
 			return nil, err
 		}

@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -427,7 +428,7 @@ func TestF55ConflictsAreListedAndNotMerged(t *testing.T) {
 		}
 		patients := 0
 		q := &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"4711"}}}}
-		for _, err := range m.archive.Search(context.Background(), anyone, q) {
+		for _, err := range verdict.Aside(m.archive.Search(context.Background(), anyone, q)) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -24,6 +24,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -33,7 +34,7 @@ import (
 func (m *member) matches(t *testing.T, level catalog.Level, tag dicom.Tag, values ...string) (found []*catalog.Match) {
 	t.Helper()
 	q := &catalog.Query{Level: level, Relational: true, Keys: []catalog.Key{{Tag: tag, VR: dicom.VROf(tag), Values: values}}}
-	for match, err := range m.archive.Search(t.Context(), anyone, q) {
+	for match, err := range verdict.Aside(m.archive.Search(t.Context(), anyone, q)) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +54,7 @@ func (m *member) retrieves(t *testing.T, study string, patients ...string) (coun
 }
 
 func (m *member) retrievesFor(who catalog.Principal, s query.Selection) (count int, err error) {
-	for _, err := range m.archive.Instances(context.Background(), who, s) {
+	for _, err := range verdict.Aside(m.archive.Instances(context.Background(), who, s)) {
 		if err != nil {
 			return count, err
 		}
@@ -328,7 +329,7 @@ func TestViewsHoldOnAnIsland(t *testing.T) {
 			}
 		}
 		found := 0
-		for _, err := range m.archive.Search(t.Context(), ward, &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, Values: []string{study}}}}) {
+		for _, err := range verdict.Aside(m.archive.Search(t.Context(), ward, &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, Values: []string{study}}}})) {
 			if err != nil {
 				t.Fatal(err)
 			}

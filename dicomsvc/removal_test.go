@@ -23,6 +23,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -75,7 +76,7 @@ func (m *member) shown(p catalog.Principal, study string) (retrieved int) {
 
 func (m *member) retrieved(p catalog.Principal, study string) (n int) {
 	m.t.Helper()
-	for _, err := range m.archive.Instances(context.Background(), p, query.Selection{StudyInstanceUIDs: []string{study}}) {
+	for _, err := range verdict.Aside(m.archive.Instances(context.Background(), p, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -87,7 +88,7 @@ func (m *member) retrieved(p catalog.Principal, study string) (n int) {
 func (m *member) found(p catalog.Principal, study string) (n int) {
 	m.t.Helper()
 	q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
-	for _, err := range m.archive.Search(context.Background(), p, q) {
+	for _, err := range verdict.Aside(m.archive.Search(context.Background(), p, q)) {
 		if err != nil {
 			m.t.Fatal(err)
 		}

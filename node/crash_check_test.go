@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/node"
@@ -101,7 +102,7 @@ func (w *crashWorld) readAll(ctx context.Context) (visible map[string]bool, err 
 func read(ctx context.Context, n *node.Node, uid string) ([]byte, error) {
 	var out bytes.Buffer
 	found := 0
-	for in, err := range n.Archive().Instances(ctx, crashPrincipal, query.Selection{SOPInstanceUIDs: []string{uid}}) {
+	for in, err := range verdict.Aside(n.Archive().Instances(ctx, crashPrincipal, query.Selection{SOPInstanceUIDs: []string{uid}})) {
 		if err != nil {
 			return nil, err
 		}

@@ -238,7 +238,9 @@ func TestManPagesCoverEveryCommand(t *testing.T) {
 		for _, n := range leafCommands(top) {
 			wanted := []string{n.FullPath(), n.Help, exitMeanings[exitPartly]}
 			for _, f := range n.Flags {
-				wanted = append(wanted, "--"+f.Name)
+				if !f.Hidden {
+					wanted = append(wanted, "--"+f.Name)
+				}
 			}
 			for _, e := range examples[n.Path()] {
 				wanted = append(wanted, e.lines()...)

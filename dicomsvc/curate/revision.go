@@ -34,6 +34,19 @@ var pixelDescription = []dicom.Tag{
 	dicom.DoseGridScaling,
 }
 
+// isRedrawn reports whether b lacks or changes an attribute of a that decides what the picture shows.
+// The header does not have bulk values, so a large palette or overlay counts as changed.
+func isRedrawn(a, b *dicom.Dataset) bool {
+	return slices.ContainsFunc(a.Elements, func(el dicom.Element) bool {
+		isPalette := el.Tag >= dicom.RedPaletteColorLookupTableDescriptor && el.Tag <= dicom.SegmentedAlphaPaletteColorLookupTableData
+		isOverlay := el.Tag.Group()&0xFF01 == 0x6000
+		if isPalette || isOverlay {
+			return el.Bulk != nil || valueOf(&el) != valueOf(b.Get(el.Tag))
+		}
+		return slices.Contains(pixelDescription, el.Tag) && shortText(a, el.Tag) != shortText(b, el.Tag)
+	})
+}
+
 // A change is what the further versions say anew about one patient, study or series.
 type change struct {
 	shownIn string
@@ -107,9 +120,7 @@ func (v *revision) read(ctx context.Context) error {
 		}
 		v.isSamePerson = v.isSamePerson && !p.isRenamed && named.PatientKey == p.was.Instance.PatientKey &&
 			(old == named.Traits || rule.Same(old, named.Traits))
-		v.isRedrawn = v.isRedrawn || slices.ContainsFunc(pixelDescription, func(tag dicom.Tag) bool {
-			return shortText(before, tag) != shortText(after, tag)
-		})
+		v.isRedrawn = v.isRedrawn || isRedrawn(before, after) || isRedrawn(after, before)
 		if p.now.StudyInstanceUID == p.item.StudyInstanceUID { // a moved series says nothing about its new study
 			v.patient.note(catalog.LevelPatient, was.Patient, now.Patient)
 			v.study.note(catalog.LevelStudy, was.Study, now.Study)
@@ -149,7 +160,7 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 		return err
 	}
 	var disputed []string
-	var overrules bool
+	var overrules, overrulesPerson bool
 	add := func(c *change, made catalog.Correction) (err error) {
 		for tag := range c.tags {
 			if c.disputed[tag] && c.isAmended {
@@ -160,11 +171,12 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 			}
 		}
 		if len(c.agreed()) > 0 {
-			var isRuled bool
-			if isRuled, err = catalog.HasRuled(ctx, v.service.catalog.Reader, made.Study, made.Series, c.agreed()); err == nil {
+			isRuled, err1 := catalog.HasRuled(ctx, v.service.catalog.Reader, made.Study, made.Series, c.agreed())
+			isDecided, err2 := catalog.HasDecided(ctx, v.service.catalog.Reader, made.Study, made.Series, c.agreed())
+			if err = cmp.Or(err1, err2); err == nil {
 				made.Attributes, err = c.encode(nil)
 			}
-			d.with, overrules = append(d.with, made), overrules || isRuled
+			d.with, overrules, overrulesPerson = append(d.with, made), overrules || isRuled, overrulesPerson || isDecided
 		}
 		return err
 	}
@@ -187,7 +199,7 @@ func (v *revision) addTo(ctx context.Context, d *Decision) error {
 		d.warnings = append(d.warnings, "The new values replace those of a rule for the device, and the rule does not apply again. "+
 			"Check them, and use osteon study correct if they need the rule's repair.")
 	}
-	d.isPlain = v.isSamePerson && !v.isRedrawn && len(disputed) == 0 && !overrules
+	d.isPlain = v.isSamePerson && !v.isRedrawn && len(disputed) == 0 && !overrules && !overrulesPerson
 	return cmp.Or(err, v.addMove(ctx, d))
 }
 

@@ -24,6 +24,7 @@ import (
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/node"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -230,7 +231,7 @@ func putDamageObject(n *node.Node, object []byte) error {
 func readObjects(n *node.Node, study int) (out [][]byte, err error) {
 	ctx, by := context.Background(), catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"}
 	sel := query.Selection{StudyInstanceUIDs: []string{fmt.Sprintf("2.25.%d", study)}}
-	for in, err := range n.Archive().Instances(ctx, by, sel) {
+	for in, err := range verdict.Aside(n.Archive().Instances(ctx, by, sel)) {
 		if err != nil {
 			return out, err
 		}

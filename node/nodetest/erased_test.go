@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/rescue"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node"
 	"osteon/node/config"
@@ -356,7 +357,7 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 		}
 		for _, n := range s.ring.Nodes() {
 			count := 0
-			for in, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{kept.study}}) {
+			for in, err := range verdict.Aside(n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{kept.study}})) {
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -118,7 +119,7 @@ func (p parted) wantInRing(objects []*object) {
 	a := p.b1.Node().Archive()
 	for _, o := range objects {
 		var got bytes.Buffer
-		for in, err := range a.Instances(p.Context(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+		for in, err := range verdict.Aside(a.Instances(p.Context(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}})) {
 			p.must(err)
 			open, err := a.Open(p.Context(), storePrincipal, in)
 			p.must(err)

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -103,7 +104,7 @@ func (s *scenario) wantLastFrame(name string, o *object, m dicomtest.Image, seed
 	want := pixels[len(pixels)-len(pixels)/m.Frames:]
 	var got []byte
 	archive := s.node(name).Node().Archive()
-	for in, err := range archive.Instances(s.Context(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+	for in, err := range verdict.Aside(archive.Instances(s.Context(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}})) {
 		if err != nil {
 			s.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node/admin"
 	"osteon/node/config"
@@ -174,7 +175,7 @@ func TestF24IslandComesBack(t *testing.T) {
 			t.Errorf("in limbo are %v, want what was deleted and sent again, %v", got, gone.objects[0].version)
 		}
 		for _, n := range s.ring.Nodes() {
-			for in, err := range n.Node().Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{gone.study}}) {
+			for in, err := range verdict.Aside(n.Node().Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{gone.study}})) {
 				if err == nil || !errors.Is(err, status.ErrNotFound) {
 					t.Errorf("%s shows %v of a deleted study, %v", n.Name, in, err)
 				}

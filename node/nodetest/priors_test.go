@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/erasure/room"
 	"osteon/node/config"
@@ -63,7 +64,7 @@ func (s *scenario) prior(count, bytes int) (objects []*object) {
 }
 
 func (s *scenario) instances(at string, who catalog.Principal, study string) (list []*retrieve.Instance) {
-	for in, err := range s.node(at).Node().Archive().Instances(s.Context(), who, query.Selection{StudyInstanceUIDs: []string{study}}) {
+	for in, err := range verdict.Aside(s.node(at).Node().Archive().Instances(s.Context(), who, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		s.ring.must(err)
 		list = append(list, in)
 	}

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/node/config"
@@ -50,7 +51,7 @@ func TestReadGoesOnInThePack(t *testing.T) {
 		_, reader := holders()
 		var opened *retrieve.Object
 		ring.Await("known everywhere", func() bool {
-			for in := range reader.Node().Archive().Instances(context.Background(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+			for in := range verdict.Aside(reader.Node().Archive().Instances(context.Background(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}})) {
 				opened, err = reader.Node().Archive().Open(context.Background(), storePrincipal, in)
 				return err == nil
 			}
@@ -103,7 +104,7 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		read := func() time.Duration {
 			began, found := time.Now(), 0
-			for _, err := range leader.Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}}) {
+			for _, err := range verdict.Aside(leader.Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}})) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -164,7 +165,7 @@ func TestReadFromNodesJustStarted(t *testing.T) {
 		}
 		a1 := ring.Node("a1").Node()
 		read := func(studies ...string) {
-			for in, err := range a1.Archive().Instances(context.Background(), storePrincipal, query.Selection{StudyInstanceUIDs: studies}) {
+			for in, err := range verdict.Aside(a1.Archive().Instances(context.Background(), storePrincipal, query.Selection{StudyInstanceUIDs: studies})) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -234,7 +235,7 @@ func TestRetrievalWaitsForWhatADeadNodeAcknowledged(t *testing.T) {
 func timeRetrieval(t *testing.T, n *Node, study string) (found int, took time.Duration) {
 	t.Helper()
 	began := time.Now()
-	for _, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}}) {
+	for _, err := range verdict.Aside(n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -135,6 +135,21 @@ func TestGivingUpAPlaceShowsItsCost(t *testing.T) {
 	})
 }
 
+// Two sites of two nodes survive a site and a node by default, and three nodes cannot.
+func TestADrainCountsAVacantPlace(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newCalmScenario(t, 84, 2, 2, func(cfg *config.Config) { cfg.Survive = place.SurviveAuto })
+		s.scan("a1", 1000)
+		s.loseAndNotice("b2")
+		sure(s.change("a1", "b2", "replace", safety.DutyRequest{}))
+		r := sure(s.change("a1", "a2", "drain", safety.DutyRequest{DryRun: true}))
+		if !strings.Contains(strings.Join(r.Stops, " "), "but should survive") {
+			t.Errorf("got the stops %q, want one about the level of protection", r.Stops)
+		}
+	})
+}
+
 func TestDrainedNodeServesUntilItIsRemoved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/verdict"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/ring"
@@ -99,7 +100,7 @@ func (s *scenario) readable(name string, o *object) string {
 	ctx, cancel := context.WithTimeout(s.Context(), callMax)
 	defer cancel()
 	n := s.node(name).Node()
-	for in, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+	for in, err := range verdict.Aside(n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}})) {
 		if err != nil {
 			return err.Error()
 		}

@@ -185,7 +185,11 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 		keep, r.KeepsPlace = du.topo.KeepPlace(m)
 	}
 	if duty == catalog.DutyCordoned || duty == catalog.DutyDraining || act == "remove" {
-		r.Stops = append(r.Stops, du.policy.promiseStops(before, then, at, duty)...)
+		var vacant []place.Node // stored packs keep the level of the ring's whole shape
+		if duty == catalog.DutyDraining {
+			vacant = slices.DeleteFunc(slices.Clone(du.topo.Places()), func(n place.Node) bool { return !n.Vacant })
+		}
+		r.Stops = append(r.Stops, du.policy.promiseStops(slices.Concat(before, vacant), slices.Concat(then, vacant), at, duty)...)
 	}
 	if shrinks && !r.KeepsPlace {
 		if err := du.addCost(ctx, m.ID, duty, &r); err != nil {

@@ -84,17 +84,35 @@ func (c rulings) ruledSet(target []byte) (set []byte, err error) {
 // HasRuled reports whether a rule in force has set one of some attributes of a study or, if a series is
 // given, of that series.
 func HasRuled(ctx context.Context, r *Reader, study, series string, tags []dicom.Tag) (has bool, err error) {
-	target := appendStudyTarget(nil, study)
-	if series != "" {
-		target = appendSeriesTarget(nil, seriesName{study, series})
-	}
 	err = r.read(ctx, func(v *view) error {
-		set, err := v.rulings().ruledSet(target)
-		has = slices.ContainsFunc(tags, func(tag dicom.Tag) bool {
-			_, ok := findAttribute(set, tag)
-			return ok
-		})
+		set, err := v.rulings().ruledSet(targetOf(study, series))
+		has = hasAny(set, tags)
 		return err
 	})
 	return has, err
+}
+
+// HasDecided reports whether a person's correction in force has set one of some attributes of a study or,
+// if a series is given, of that series.
+func HasDecided(ctx context.Context, r *Reader, study, series string, tags []dicom.Tag) (has bool, err error) {
+	err = r.read(ctx, func(v *view) error {
+		list, err := v.rulings().of(targetOf(study, series))
+		has = slices.ContainsFunc(list, func(c *CorrectionRecord) bool { return !c.IsAutomatic() && hasAny(c.Attributes, tags) })
+		return err
+	})
+	return has, err
+}
+
+func targetOf(study, series string) []byte {
+	if series != "" {
+		return appendSeriesTarget(nil, seriesName{study, series})
+	}
+	return appendStudyTarget(nil, study)
+}
+
+func hasAny(set []byte, tags []dicom.Tag) bool {
+	return slices.ContainsFunc(tags, func(tag dicom.Tag) bool {
+		_, ok := findAttribute(set, tag)
+		return ok
+	})
 }

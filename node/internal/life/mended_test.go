@@ -25,7 +25,7 @@ func TestNothingStaysOfAMistake(t *testing.T) {
 		for i, story := range []func(){
 			w.rejectTheFirstImage, w.moveTheSeriesOfAnotherExam, w.correctTheSideAtTheScanner,
 			w.importAnOlderStrangersStudy, w.answerWithAKnownPatientsID, w.undoWhatWasReplaced, w.scanHalfNames,
-			w.resendAsAnotherPerson, w.resendAsAnotherPicture,
+			w.resendAsAnotherPerson, w.resendAsAnotherPicture, w.resendWithAnOverlay, w.resendOverACuratorsCorrection,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("story %d: %s: %s", i, failed.rule, failed.detail)
@@ -148,6 +148,29 @@ func (w *world) resendAsAnotherPicture() {
 	w.storeAs(p.home.issuer, file)
 	if time.Sleep(10 * time.Second); !w.isAsked(s) {
 		fail(lost, "the same bytes have replaced the picture of %s without a question", s)
+	}
+}
+
+func (w *world) resendWithAnOverlay() {
+	p := w.newcomer("ROWAN", "RITA", "19710809")
+	s := w.scanned(p.home, p.exactly())
+	file := image(s.items[0], p.exactly(), p.home)
+	file.Set(dicom.Element{Tag: 0x60003000, VR: dicom.OW, Value: []byte{1, 0}})
+	w.storeAs(p.home.issuer, file)
+	if time.Sleep(10 * time.Second); !w.isAsked(s) {
+		fail(lost, "an overlay has changed the picture of %s without a question", s)
+	}
+}
+
+func (w *world) resendOverACuratorsCorrection() {
+	p := w.newcomer("ALDER", "ANNA", "19520304")
+	s := w.scanned(p.home, p.exactly())
+	w.do(root, "POST /corrections", object{"kind": "study correct", "study": s.uid, "values": object{"StudyDescription": "WRIST RIGHT"}, "why": "checked"})
+	file := image(s.items[0], p.exactly(), p.home)
+	file.SetStrings(dicom.StudyDescription, "WRIST LEFT")
+	w.storeAs(p.home.issuer, file)
+	if time.Sleep(10 * time.Second); !w.isAsked(s) || !strings.Contains(w.listing(s), "WRIST RIGHT") {
+		fail(lost, "a resend has replaced a curator's correction without a question: %s", w.listing(s))
 	}
 }
 
