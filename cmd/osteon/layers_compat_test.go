@@ -51,14 +51,13 @@ func TestOurCodeDoesNotUseCompat(t *testing.T) {
 		if _, isImport := object.(*types.PkgName); isImport || filepath.Base(m.fset.Position(object.Pos()).Filename) != "compat.go" {
 			continue
 		}
-		switch at := m.fset.Position(name.Pos()); {
-		case filepath.Base(filepath.Dir(at.Filename)) == "released":
+		if at := m.fset.Position(name.Pos()); filepath.Base(at.Filename) == "compat.go" || filepath.Base(at.Filename) == "compat_test.go" {
 			recorded++
-		case filepath.Base(at.Filename) != "compat.go" && filepath.Base(at.Filename) != "compat_test.go":
+		} else {
 			t.Errorf("%s uses %s of compat.go: use the name that it forwards to", at, name.Name)
 		}
 	}
 	if recorded < 100 {
-		t.Errorf("the record of the released API uses only %d names of compat.go: this test no longer sees them", recorded)
+		t.Errorf("the files compat.go use only %d of their own names: this test no longer sees them", recorded)
 	}
 }

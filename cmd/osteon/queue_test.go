@@ -70,8 +70,8 @@ func TestTheQueueThroughFailuresAndARestore(t *testing.T) {
 	a.says("ae add VNA --notify studies,ian --address "+freeAddress(t), exitOK)
 	a.says("route host allow "+gone.URL, exitOK)
 	a.says("route add hook --when true --webhook "+gone.URL+"/s3cret?token=s3cret", exitOK)
-	a.eventually("both subscriptions have begun", func() bool {
-		return strings.Count(osteon(t, "job", "list", "--background", "--dir", a.Dir).out, ": VNA") == 2
+	a.eventually("the subscriptions to studies, rejections and IAN have begun", func() bool {
+		return strings.Count(osteon(t, "job", "list", "--background", "--dir", a.Dir).out, ": VNA") == 3
 	})
 	a.mustStore(&a.testNode, in)
 	a.says("study send --no-wait --to VNA "+in.study, exitOK)

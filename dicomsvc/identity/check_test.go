@@ -24,7 +24,7 @@ func TestAnUpgradeAsksAboutWhatTheOldRuleRenamed(t *testing.T) {
 			ID: [16]byte{byte(patient)}, Kind: catalog.CorrectPatient, Ahead: true, Patient: numbered(patient), PatientAttributes: set,
 		}}))
 	}
-	c.must(nil, c.s.propose(ctx, setting.Edition.Put(catalog.EditionVerdicts)))
+	c.must(nil, c.s.propose(ctx, setting.Edition.Put(setting.IdentityRuleEdition)))
 	for range 3 {
 		c.must(nil, c.s.check(ctx, owning))
 		var doubted []string
