@@ -84,7 +84,11 @@ func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.I
 	if err == nil && !isForeign && to.ID != "" && to.Issuer != "" && a != nil && a.ae.Issuer == "" && !a.ae.KeepsForeignIDs {
 		var others map[string]bool
 		others, err = a.sharersOf(ctx, in.ShownIn(), to)
-		isForeign = len(others) > 0
+		if isForeign = len(others) > 0; isForeign && err == nil { // a file that names its issuer leaves as it came
+			var header *dicom.Dataset
+			header, err = a.finder.source.Header(ctx, in, dicom.LeanLimits)
+			isForeign = err == nil && header.String(dicom.IssuerOfPatientID) != to.Issuer
+		}
 	}
 	if err != nil {
 		return nil, err
