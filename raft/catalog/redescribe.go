@@ -19,8 +19,8 @@ const (
 	// EditionRedescribe is the edition from which a study's values follow the objects that it shows.
 	EditionRedescribe = 8
 
-	numberRedescribe  commandNumber = 91
-	redescribeVersion               = 1
+	numberRedescribe  = commandNumber(91)
+	redescribeVersion = 1
 
 	tableOutdated table = 0x19
 )
