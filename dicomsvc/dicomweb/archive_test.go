@@ -111,7 +111,7 @@ func newRealServiceOn(t testing.TB, fs vfs.FS) (*service, *dicomsvc.Archive) {
 func TestRealArchive(t *testing.T) {
 	s, a := newRealService(t)
 	files := map[string][]byte{} // by instance URL
-	studies := map[string]bool{}
+	studies, resent := map[string]bool{}, map[string]bool{}
 	names := []string{fileCT2, fileSegmentation, filePDF, fileReport, fileLoop}
 	for _, name := range bySyntax {
 		names = append(names, name)
@@ -119,8 +119,9 @@ func TestRealArchive(t *testing.T) {
 	for _, name := range names {
 		f := fixture(t, name)
 		r := s.stow(t, "/studies", multipartBody("XX", f))
-		if r.StatusCode == 202 {
-			continue // the same instance in another syntax: a further version
+		if r.StatusCode == 202 { // the same instance in another syntax: a further version
+			resent[r.object(t).items(t, "00081199")[0].first("00081190")] = true
+			continue
 		}
 		item := r.want(t, 200).object(t).items(t, "00081199")[0]
 		if files[item.first("00081190")] != nil {
@@ -142,7 +143,11 @@ func TestRealArchive(t *testing.T) {
 		}
 		for url, f := range files {
 			body, syntax := dataset(t, f)
-			parts := s.get(t, url, "Accept", `multipart/related; type="application/dicom"; transfer-syntax=*`).want(t, 200).pieces(t)
+			code := 200
+			if resent[url] { // its further version waits for a curator
+				code = 206
+			}
+			parts := s.get(t, url, "Accept", `multipart/related; type="application/dicom"; transfer-syntax=*`).want(t, code).pieces(t)
 			if got, said := dataset(t, parts[0].body); !bytes.Equal(got, body) || said != syntax {
 				t.Errorf("%s: %s came back different", state, url)
 			}
@@ -151,7 +156,7 @@ func TestRealArchive(t *testing.T) {
 					t.Errorf("%s: %s rewritten in %s", state, url, said)
 				}
 			}
-			meta := s.get(t, url+"/metadata").want(t, 200).list(t)[0]
+			meta := s.get(t, url+"/metadata").want(t, code).list(t)[0]
 			if uri := meta["7FE00010"].BulkDataURI; uri != "" {
 				s.get(t, uri, "Accept", "*/*").want(t, 200)
 				s.get(t, url+"/frames/1").want(t, 200).pieces(t)

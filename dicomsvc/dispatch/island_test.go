@@ -75,6 +75,9 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		here, beside := w.ring.Node("n0"), w.ring.Join("a2", "a")
 		far := w.ring.Join("b1", "b")
+		w.ring.AwaitReady()
+		// The exam is under way at site b. Site c joins later, so site a has the second copy.
+		w.putAt(far, fresh, dicom.SOPInstanceUID, fresh+".3.1", dicom.SeriesInstanceUID, fresh+".3")
 		w.ring.Join("c1", "c")
 		w.ring.AwaitReady()
 		member := beside.Node().Member()
@@ -95,8 +98,6 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 			}
 		}
 		readHeader()
-		w.putAt(far, fresh, dicom.SOPInstanceUID, fresh+".3.1", dicom.SeriesInstanceUID, fresh+".3") // the exam is under way there
-		w.ring.Await("the ring has that image", func() bool { _, err := here.Node().Catalog().Study(w.Context(), fresh); return err == nil })
 		w.ring.Net.Isolate("a")
 		time.Sleep(20 * time.Second)
 		w.putAt(here, fresh)

@@ -224,6 +224,16 @@ func (w *world) awaitBacklog(what string, ok func(dispatch.Backlog) bool) {
 	})
 }
 
+// awaitBacklog leaves out the AE's other lanes. A restore puts these on hold too.
+func (j journey) awaitBacklog(what string, ok func(dispatch.Backlog) bool) {
+	j.Helper()
+	j.ring.Await(what, func() bool {
+		list, err := j.queue().All().Backlogs(j.Context())
+		list = slices.DeleteFunc(list, func(b dispatch.Backlog) bool { return b.Kind != j.kind && b.OnHold && b.Waiting == 0 })
+		return err == nil && len(list) == 1 && ok(list[0])
+	})
+}
+
 func (w *world) wantChanged(want int) func(int, error) {
 	return func(got int, err error) {
 		w.Helper()

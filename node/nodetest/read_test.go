@@ -3,6 +3,7 @@ package nodetest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/verdict"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -236,7 +238,9 @@ func timeRetrieval(t *testing.T, n *Node, study string) (found int, took time.Du
 	t.Helper()
 	began := time.Now()
 	for _, err := range verdict.Aside(n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}})) {
-		if err != nil {
+		if found == 0 && errors.Is(err, status.ErrUnavailable) { // the node has none, and others may
+			break
+		} else if err != nil {
 			t.Fatal(err)
 		}
 		found++

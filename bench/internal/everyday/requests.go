@@ -73,7 +73,7 @@ var Requests = []Request{
 	{"FHIR: linked patient", Page, fhir("patient.identifier={linked-issuer}|{linked}", ofPair)},
 	{"FHIR: accession", Page, fhir("identifier={accession}", theStudy)},
 	{"FHIR: day and modality", Page, fhir("started={date-iso}&modality={modality}", ofDay.and(ofModality))},
-	{"FHIR: poll for changes", Page, fhir("_lastUpdated=gt{filled}", none)},
+	{"FHIR: poll for changes", Page, fhir("_lastUpdated=gt{filled}", theCorrected)},
 	{"FHIR: patients by name", Page, get(patients, 1, "/fhir/Patient", "family={family}", ofFamily)},
 	{"FHIR: patients by birth date", Page, get(patients, 1, "/fhir/Patient", "birthdate={born-iso}", ofBirth)},
 	{"FHIR: a patient's reports", Page, get(studies, 1, "/fhir/DiagnosticReport", "patient={id}..{issuer}", none)},

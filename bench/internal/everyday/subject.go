@@ -137,6 +137,8 @@ func sameDay(a, b time.Time) bool { return a.Unix()/86400 == b.Unix()/86400 }
 var (
 	all  = exactly(func(*subject, *item) bool { return true })
 	none = exactly(func(*subject, *item) bool { return false })
+	// theCorrected is the study that Client.Prepare corrects.
+	theCorrected = exactly(func(s *subject, it *item) bool { return it.id == s.archive.Study(0).Accession })
 
 	theStudy  = exactly(func(s *subject, it *item) bool { return it.id == s.study.Accession })
 	theRemote = exactly(func(s *subject, it *item) bool { return it.id == s.remote.Accession })

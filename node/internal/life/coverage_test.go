@@ -21,6 +21,7 @@ import (
 // leftOut lists them by reason.
 var leftOut = map[string][]string{
 	"it names no patient and no study": {
+		"GET /api/v1/studies/{uid}/revision", // a sum
 		"GET /api/v1/deidentify/profiles/{name}", "POST /api/v1/migrations/{source}/pause", "POST /api/v1/migrations/{source}/resume",
 		"PUT /api/v1/patient/placeholders", "DELETE /api/v1/migrations/{source}", kindName(catalog.WorkCutoff), kindName(catalog.WorkHL7Seen),
 	},
