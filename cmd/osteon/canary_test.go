@@ -317,7 +317,7 @@ func (r *testRing) queries(ctx context.Context, sent []instance) {
 			"/dicom-web/studies/" + sent[0].study + "/metadata",
 			"/dicom-web/studies/" + sent[0].study,
 		} {
-			if status := r.http("GET", n, path, "", nil); status != http.StatusOK {
+			if status := r.http("GET", n, path, "", nil); status != http.StatusOK && status != http.StatusPartialContent { // a node may be down
 				r.t.Errorf("GET %s at %s: %d", path, n.ID, status)
 			}
 		}

@@ -113,7 +113,7 @@ func TestCorpus(t *testing.T) {
 		peers = append(peers, p)
 		flags = append(flags, "--ae", p.title+"="+p.address)
 	}
-	c := &corpusRun{t: t, r: startRing(t, 3, 2, flags...), own: own, peers: peers}
+	c := &corpusRun{t: t, r: startRing(t, 3, 2, flags...), own: own, peers: peers, parts: map[string]bool{}}
 	c.studies = corpusStudies(files, len(c.r.nodes))
 	t.Cleanup(c.logWarnings)
 
@@ -132,6 +132,13 @@ func TestCorpus(t *testing.T) {
 	}
 	c.r.awaitApplied(c.r.nodes...)
 	c.checkKept("journalled")
+	for _, s := range c.studies {
+		for _, f := range s.files {
+			if f.outcome == "kept" { // the further version waits for a curator
+				c.parts[s.uid], c.parts[f.study] = true, true
+			}
+		}
+	}
 	c.stage("seal", func(w *corpusWorker, s *corpusStudy) {
 		if len(s.served()) == 0 {
 			return
@@ -146,6 +153,9 @@ func TestCorpus(t *testing.T) {
 	for _, site := range []string{"a", "b", "c"} {
 		lost := c.r.site(site)
 		c.r.kill(lost...)
+		for _, s := range c.studies { // the site may have gone on with its recent studies
+			c.parts[s.uid] = c.parts[s.uid] || c.r.nodes[s.home].Site == site
+		}
 		c.stage("find and retrieve what came in at site "+site+" without it", func(w *corpusWorker, s *corpusStudy) {
 			if c.r.nodes[s.home].Site == site {
 				w.check(s)
@@ -314,6 +324,8 @@ type corpusRun struct {
 	own     *corpusReceiver
 	peers   []*storescp
 	studies []*corpusStudy
+	// parts are the UIDs of the studies whose answers may end as parts. They must still have every image.
+	parts map[string]bool
 
 	mu      sync.Mutex
 	slowest time.Duration // from acknowledgement to being found
@@ -600,7 +612,7 @@ func (w *corpusWorker) check(s *corpusStudy) {
 		{"C-GET", w.get}, {"C-MOVE", w.move}, {"C-MOVE to storescp", w.moveToStorescp}, {"WADO-RS", w.wado},
 	} {
 		got, err := way.retrieve(reader, s, want)
-		if err != nil {
+		if err != nil && !(w.parts[s.uid] && errors.Is(err, errEndedAsPart)) {
 			w.t.Errorf("%s at %s: study of %s: %v", way.name, reader.ID, want[0].path, err)
 		}
 		for _, f := range want {
@@ -638,6 +650,9 @@ func (w *corpusWorker) checkFound(s *corpusStudy, finder *testNode, want []*corp
 	}
 	for uid, instances := range series {
 		matches, err := w.find(finder, s.uid, uid, instances...)
+		if final, ok := errors.AsType[*dimse.StatusError](err); ok && final.Status == statusPart && w.parts[s.uid] {
+			err = nil
+		}
 		if err != nil || len(matches) != len(instances) {
 			w.t.Errorf("find at %s: %d of %d instances with %s, %v", finder.ID, len(matches), len(instances), want[0].path, err)
 			continue
@@ -709,10 +724,27 @@ func (w *corpusWorker) get(n *testNode, s *corpusStudy, want []*corpusFile) (map
 	if err := errors.Join(err, readErr); err != nil {
 		return got, err
 	}
-	if response.Status != dimse.StatusSuccess || response.Counters.Completed != len(want) {
-		return got, fmt.Errorf("ended with %04XH %q, %+v", response.Status, response.ErrorComment, response.Counters)
+	if err := client.Release(w.ctx); err != nil {
+		return got, err
 	}
-	return got, client.Release(w.ctx)
+	return got, wantCompleted(response, len(want))
+}
+
+var errEndedAsPart = errors.New("it ended as a part")
+
+// wantCompleted returns an error unless a retrieval has succeeded with n instances. The error wraps
+// errEndedAsPart if it has sent them all, and says that the study is a part.
+func wantCompleted(response dimse.Response, n int) error {
+	err := fmt.Errorf("ended with %04XH %q, %+v", response.Status, response.ErrorComment, response.Counters)
+	switch {
+	case response.Counters.Completed != n:
+		return err
+	case response.Status == dimse.StatusSuccess:
+		return nil
+	case response.Status == statusPart && len(response.FailedInstances) == 0:
+		return errors.Join(errEndedAsPart, err)
+	}
+	return err
 }
 
 // moveTo has a study moved to an AE and returns the final response.
@@ -734,8 +766,8 @@ func (w *corpusWorker) moveTo(n *testNode, s *corpusStudy, title string) (dimse.
 func (w *corpusWorker) move(n *testNode, s *corpusStudy, want []*corpusFile) (map[string]received, error) {
 	response, err := w.moveTo(n, s, corpusOwnAE)
 	got := w.own.take(want)
-	if err == nil && (response.Status != dimse.StatusSuccess || response.Counters.Completed != len(want)) {
-		err = fmt.Errorf("ended with %04XH %q, %+v", response.Status, response.ErrorComment, response.Counters)
+	if err == nil {
+		err = wantCompleted(response, len(want))
 	}
 	return got, err
 }
@@ -767,7 +799,7 @@ func (w *corpusWorker) wado(n *testNode, s *corpusStudy, _ []*corpusFile) (map[s
 	return wadoStudy(w.ctx, n, s.uid)
 }
 
-// wadoStudy retrieves a study as it is stored.
+// wadoStudy retrieves a study as it is stored. It returns a part with errEndedAsPart.
 func wadoStudy(ctx context.Context, n *testNode, uid string) (map[string]received, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/dicom-web/studies/"+uid, nil)
 	if err != nil {
@@ -779,7 +811,10 @@ func wadoStudy(ctx context.Context, n *testNode, uid string) (map[string]receive
 		return nil, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
+	var end error
+	if response.StatusCode == http.StatusPartialContent {
+		end = fmt.Errorf("%w: %s", errEndedAsPart, response.Header.Get("Osteon-Warning"))
+	} else if response.StatusCode != http.StatusOK {
 		problem, _ := io.ReadAll(io.LimitReader(response.Body, 1<<10))
 		return nil, fmt.Errorf("%s: %s", response.Status, problem)
 	}
@@ -791,7 +826,7 @@ func wadoStudy(ctx context.Context, n *testNode, uid string) (map[string]receive
 	for parts := multipart.NewReader(response.Body, params["boundary"]); ; {
 		part, err := parts.NextPart()
 		if err == io.EOF {
-			return got, nil
+			return got, end
 		}
 		if err != nil {
 			return got, err

@@ -239,7 +239,7 @@ func TestDCMTKRuleForANameAndAResend(t *testing.T) {
 	}
 }
 
-func TestDCMTKTrustedResendKeepsAFormerPatientsReportInQuestion(t *testing.T) {
+func TestDCMTKASecondResendKeepsAFormerPatientsReportInQuestion(t *testing.T) {
 	s := newShift(t, "")
 	study := s.send(1, 1, annRoe, dicom.AccessionNumber, "R1")
 	s.report("R1")
@@ -247,6 +247,8 @@ func TestDCMTKTrustedResendKeepsAFormerPatientsReportInQuestion(t *testing.T) {
 	s.send(1, 1, bobPoe, dicom.AccessionNumber, "R1")
 	s.resolve("serve")
 	s.send(1, 1, bobPoe, dicom.AccessionNumber, "R1", dicom.PatientName, "POE^BOB^JOHN")
+	q := s.awaitQuestions(1, "--kind=digest")[0] // a device does not rename a study that came as another person's
+	s.does("qc resolve " + q.ID + " serve --reason checked")
 	s.awaitText("study list", "JOHN", true)
 	if got := s.openLink(study)("dicom-web/studies/" + study); strings.Contains(got, "Findings of R1") || !strings.Contains(got, "JOHN") {
 		t.Errorf("the new patient's link has %q", got)

@@ -241,7 +241,8 @@ func fetchURL(t testing.TB, address, accept string) (*http.Response, []byte) {
 func checkServed(t *testing.T, address string, images int) {
 	response, body := fetchURL(t, address, `multipart/related; type="application/dicom"; transfer-syntax=*`)
 	_, params, err := mime.ParseMediaType(response.Header.Get("Content-Type"))
-	if err != nil || response.StatusCode != http.StatusOK {
+	isInDoubt := response.StatusCode == http.StatusPartialContent // a site is dead, and the study is recent
+	if err != nil || response.StatusCode != http.StatusOK && !isInDoubt {
 		t.Fatalf("%s: %s, %v", address, response.Status, err)
 	}
 	got := map[string]int{}

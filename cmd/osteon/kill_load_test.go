@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -478,10 +479,22 @@ func findInstances(ctx context.Context, n *testNode, study string) (map[string]b
 	return findInSeries(ctx, n, study, study+".1")
 }
 
+// isInDoubt reports whether an answer says that nodes which do not answer may hold more images. A
+// fault makes that right for a recent study. The callers hold what did come against what was sent.
+func isInDoubt(status uint16, comment string) bool {
+	return status == statusPart && strings.Contains(comment, "nodes that may hold") ||
+		status == dimse.StatusOutOfResources && strings.HasPrefix(comment, "not available now") // a part without matches
+}
+
+const statusPart = 0xB000
+
 func findInSeries(ctx context.Context, n *testNode, study, series string) (map[string]bool, error) {
 	matches, err := find(ctx, n, "IMAGE", map[dicom.Tag]string{
 		dicom.StudyInstanceUID: study, dicom.SeriesInstanceUID: series, dicom.SOPInstanceUID: "",
 	})
+	if final, ok := errors.AsType[*dimse.StatusError](err); ok && isInDoubt(final.Status, final.ErrorComment) {
+		err = nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -526,7 +539,7 @@ func studyDigests(ctx context.Context, n *testNode, study string) (map[string][s
 		return nil, err
 	case readErr != nil:
 		return nil, readErr
-	case response.Status != dimse.StatusSuccess:
+	case response.Status != dimse.StatusSuccess && !isInDoubt(response.Status, response.ErrorComment):
 		return got, fmt.Errorf("C-GET ended with %04XH %q", response.Status, response.ErrorComment)
 	}
 	return got, client.Release(ctx)

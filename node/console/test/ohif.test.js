@@ -120,8 +120,8 @@ test("slices come from any node while the one that received them is dead", async
   assert.deepEqual(failures, []);
   assert.deepEqual(await listedStudies(page, "Unissued CT"), ["Unissued CT"]);
 
-  const warning = page.getByText("The newest images of this study may be missing.");
-  await warning.waitFor();
-  await page.goto(`${proxy.address}/#/studies/${unissued.uid}`);
-  await warning.waitFor();
+  // The dead node was alone at its site, so another node has a copy of all that it has acknowledged.
+  const series = await page.request.get(`${others[0].http}/dicom-web/studies/${unissued.uid}/series`);
+  assert.equal(series.headers()["osteon-warning"], undefined);
+  assert.equal(await page.locator("#caution").textContent(), "");
 });
