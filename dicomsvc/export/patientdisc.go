@@ -36,6 +36,8 @@ type DiscRequest struct {
 	Studies []string
 	// LeavesOut leaves out the studies that may be another person's, where they would be refused.
 	LeavesOut bool
+	// MayLackStudies is set if other nodes may hold further studies of the patient.
+	MayLackStudies bool
 	// Content is access.ContentFinal if it is empty.
 	Content access.Content
 	// Language is a choice for WithLanguage. It may be empty.
@@ -118,31 +120,34 @@ func (s *Service) discStudy(ctx context.Context, by catalog.Principal, uid strin
 }
 
 // StudiesOf returns the studies of a patient and of the linked IDs, as far as by may see them.
+// isInDoubt is set if other nodes may hold more of them.
 // Errors: status.ErrNotFound, status.ErrDenied.
-func (s *Service) StudiesOf(ctx context.Context, by catalog.Principal, patient catalog.PatientKey) (uids []string, _ error) {
+func (s *Service) StudiesOf(ctx context.Context, by catalog.Principal, patient catalog.PatientKey) (uids []string, isInDoubt bool, _ error) {
 	person, err := s.cfg.Linked(ctx, patient)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	for _, key := range person {
 		// A listing waits for the studies that other nodes have acknowledged, and a search does not.
 		all := query.Selection{PatientIDs: []string{key.ID}, Issuer: key.Issuer}
-		if _, err := VerdictOn(s.cfg.Query.Instances(access.Undisclosed(ctx), by, all)); err != nil {
-			return nil, err
+		v, err := VerdictOn(s.cfg.Query.Instances(access.Undisclosed(ctx), by, all))
+		if err != nil {
+			return nil, false, err
 		}
+		isInDoubt = isInDoubt || v.InDoubt
 		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 		for m, err := range verdict.Aside(s.cfg.Query.Search(access.Undisclosed(ctx), by, q)) {
 			if err != nil {
-				return nil, err
+				return nil, false, err
 			} else if m.PatientKey == key {
 				uids = append(uids, m.StudyInstanceUID)
 			}
 		}
 	}
 	if len(uids) == 0 {
-		return nil, fmt.Errorf("%w: the patient has no study; check the ID and its issuer with osteon study list", status.ErrNotFound)
+		return nil, false, fmt.Errorf("%w: the patient has no study; check the ID and its issuer with osteon study list", status.ErrNotFound)
 	}
-	return uids, nil
+	return uids, isInDoubt, nil
 }
 
 // WriteDisc writes a patient's disc. named first gets its file name without an extension.
@@ -162,6 +167,7 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 	named(name)
 	all := query.Selection{StudyInstanceUIDs: studies, Confirmed: true, ForPatient: true, Content: cmp.Or(content, access.ContentFinal)}
 	verdicts := map[string]verdict.Verdict{}
+	besides := verdict.Verdict{InDoubt: r.MayLackStudies}
 	for _, uid := range r.Studies {
 		v := verdict.Verdict{LeftOut: 1}
 		if slices.Contains(studies, uid) {
@@ -170,11 +176,14 @@ func (s *Service) WriteDisc(ctx context.Context, by catalog.Principal, r DiscReq
 			}
 			v = verdicts[uid]
 		} else {
-			verdicts[""] = v // the disc must not name another person's study
+			besides.Add(v) // the disc must not name another person's study
 		}
 		if r.Judged != nil {
 			r.Judged(uid, v)
 		}
+	}
+	if !besides.IsPlain() {
+		verdicts[""] = besides
 	}
 	all.Judged = new(verdict.Verdict)
 	disc := &Disc{

@@ -85,7 +85,8 @@ func (h *exportAPI) disc(w *response, c call) error {
 	} else if len(r.Studies) == 0 {
 		patient, err := exactPatient(c, h.queries, c.query.Get("id"))
 		if err == nil {
-			r.Studies, err = h.exports.StudiesOf(c.ctx, c.by, patient)
+			r.Studies, r.MayLackStudies, err = h.exports.StudiesOf(c.ctx, c.by, patient)
+			c.verdict.Add(verdict.Verdict{InDoubt: r.MayLackStudies})
 		}
 		if err != nil {
 			return err

@@ -381,7 +381,7 @@ func TestAPatientsDiscHasAStudyThatAnotherNodeHasJustStored(t *testing.T) {
 		w.use("b1")
 		w.put("2.25.2", 1, ann)
 		w.use("a1")
-		if studies, err := w.exports.StudiesOf(w.Context(), officer, catalog.PatientKey{ID: "A"}); len(studies) != 2 {
+		if studies, _, err := w.exports.StudiesOf(w.Context(), officer, catalog.PatientKey{ID: "A"}); len(studies) != 2 {
 			w.Errorf("got %q, %v; want both studies", studies, err)
 		}
 	})
