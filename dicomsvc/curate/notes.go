@@ -33,6 +33,7 @@ func (w *Worker) rejectionLoop(ctx context.Context) {
 		Contexts: []dul.ProposedContext{
 			{ID: 1, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}},
 			{ID: 3, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
+			{ID: 5, AbstractSyntax: dimse.StudyRootFind, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
 		},
 	}})
 }
@@ -73,6 +74,11 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 	if wanted, err := w.wantsNotes(ctx, ae, c); !wanted || err != nil { // the study may have left its view since
 		return cmp.Or(err, result)
 	}
+	receiver, _ := s.cfg.Guard.Directory().Lookup(ae)
+	mayName := func(catalog.PatientKey) bool { return true }
+	if study, err := s.catalog.Study(ctx, c.Study); err == nil && receiver.Notices&catalog.NoticeRejection == 0 && len(receiver.Views) > 0 {
+		mayName = func(key catalog.PatientKey) bool { return key == study.PatientKey } // the view may not cover a former patient
+	}
 	for _, note := range notes {
 		found, err := s.catalog.Locate(ctx, note.SOPInstanceUID)
 		switch {
@@ -83,7 +89,7 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 			continue // it was lost with its holders, or deleted
 		case err != nil:
 			return err
-		case found[0].Instance.CallingAE == ae:
+		case found[0].Instance.CallingAE == ae || !mayName(found[0].Instance.PatientKey):
 			continue
 		}
 		// A note that is refused for good must not keep the others back.
@@ -93,7 +99,37 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 			result = err
 		}
 	}
+	if result == nil && receiver.Notices&catalog.NoticeStudies != 0 {
+		return w.checkHidden(ctx, client, c)
+	}
 	return result
+}
+
+// checkHidden asks a second archive for one rejected instance of each series of a study. An archive
+// without IOCM stores a note like any other object, and goes on showing the images. One that does
+// not answer C-FIND cannot be checked. An image that was rejected for its quality may stay visible.
+func (w *Worker) checkHidden(ctx context.Context, client *dimse.Client, c notify.Event) error {
+	samples := map[string]catalog.Instance{}
+	for l, err := range w.cfg.Service.catalog.Versions(ctx, c.Study, "") {
+		if err != nil {
+			return queue.Fail(queue.Refused, err)
+		}
+		if l.Rejected != 0 && l.Rejected != catalog.RejectedForQuality && l.Rejected != catalog.RejectedAsExpired {
+			samples[l.Instance.SeriesInstanceUID] = l.Instance
+		}
+	}
+	for _, in := range samples {
+		keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.StudyInstanceUID, in.StudyInstanceUID,
+			dicom.SeriesInstanceUID, in.SeriesInstanceUID, dicom.SOPInstanceUID, in.SOPInstanceUID)
+		isShown := false
+		for match, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootFind, Identifier: keys}) {
+			isShown = isShown || err == nil && match != nil && match.String(dicom.SOPInstanceUID) == in.SOPInstanceUID
+		}
+		if isShown {
+			return queue.OldCopy(c.Error, "C-FIND still shows a rejected image")
+		}
+	}
+	return ctx.Err()
 }
 
 func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, ae string, l catalog.Located) error {
@@ -229,6 +265,7 @@ func newNote(about *catalog.Study, uids [2]string, reason catalog.Reason, named 
 			note.Set(el)
 		}
 	}
+	note.SetStrings(dicom.PatientID, about.PatientKey.ID) // the attributes of a moved study lack it
 	code := func(value, meaning string) *dicom.Dataset {
 		return dicom.ItemWith(dicom.CodeValue, value, dicom.CodingSchemeDesignator, "DCM", dicom.CodeMeaning, meaning)
 	}

@@ -147,6 +147,41 @@ func TestAnOldCopyStaysAQuestion(t *testing.T) {
 	}
 }
 
+func TestARejectedImageThatTheArchiveStillShowsIsAQuestion(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		vna, _ := w.forwarded("CT")
+		vna.set(func() {
+			vna.finds = []*dicom.Dataset{dicom.ItemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.SOPInstanceUID, study+".1.1")}
+		})
+		w.must(w.ring.Nodes()[0].Node().Archive().Reject(w.Context(), officer, curate.Removal{Study: study, Instances: []string{study + ".1.1"}}, "113037"))
+		rejections := journey{world: w, kindOfDestination: kindOfDestination{kind: "rejection"}}
+		rejections.awaitEntry(study, failsWith("still shows a rejected image"))
+		vna.set(func() { vna.finds = []*dicom.Dataset{} })
+		w.wantChanged(1)(w.queue().All().Retry(w.Context(), officer, dispatch.Filter{Kind: "rejection"}))
+		rejections.awaitEntry(study, is(dispatch.Sent))
+	})
+}
+
+func TestANoteAboutAFormerPatientStaysOutOfAView(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		vna := w.register("VNA")
+		view := []catalog.View{{Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"B"}}}}}
+		ae := catalog.AE{Title: "VNA", Services: catalog.ServiceStore, Notices: catalog.NoticeStudies, Addresses: []string{"vna.invalid:80"}, Views: view}
+		w.must(w.ring.Nodes()[0].Node().Member().Do(w.Context(), catalog.Principal{}, catalog.PutAE{AE: ae}))
+		time.Sleep(5 * time.Second)
+		w.store("CT", study, 1, 3)
+		reject := func(image string) {
+			w.must(w.ring.Nodes()[0].Node().Archive().Reject(w.Context(), officer, curate.Removal{Study: study, Instances: []string{study + image}}, "113037"))
+			time.Sleep(15 * time.Second)
+		}
+		reject(".1.1")
+		w.giveAway(study)
+		if reject(".1.2"); !vna.holds(study+".1.2") || vna.holds(study+".1.1") {
+			w.Errorf("the archive got %q; want only the note that names the present patient", vna.got())
+		}
+	})
+}
+
 func TestASeriesThatStaysInItsFormerStudyIsAQuestion(t *testing.T) {
 	inWorldWith(t, 1, calm, func(w *world) {
 		vna, id := w.forwarded("CT")

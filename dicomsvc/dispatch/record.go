@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/raft/catalog"
 )
@@ -40,7 +39,7 @@ type Entry struct {
 	// Partial is set while the destination has all that is here, and the entry waits for the rest of
 	// the study. Error then says what is lacking.
 	Partial bool `json:"partial,omitempty"`
-	// OldCopy is set if the AE of a forwarded study has not followed a correction.
+	// OldCopy is set if the AE of a forwarded study has not followed a correction or a rejection.
 	OldCopy bool `json:"old_copy,omitempty"`
 
 	// Of the study's Instances, the destination has Sent. The last attempt could not send Failed,
@@ -69,7 +68,7 @@ func shown(e queue.Entry) Entry {
 	out := Entry{
 		ID: e.ID, Item: itemOf(e), By: e.By, State: State(e.State), Queued: e.Queued, Due: e.Due, Ended: e.Ended, Tries: e.Tries, Error: e.Error,
 		Instances: e.Instances, Sent: e.Sent, Failed: e.Failed, HeldBack: e.HeldBack, Unchecked: e.Unchecked,
-		Duplicates: e.Duplicates, Partial: e.AwaitsRest(), OldCopy: exchange.IsOldCopy(e.Error),
+		Duplicates: e.Duplicates, Partial: e.AwaitsRest(), OldCopy: queue.IsOldCopy(e.Error),
 	}
 	for _, p := range e.Problems {
 		out.Problems = append(out.Problems, Problem(p))

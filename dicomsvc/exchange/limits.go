@@ -26,8 +26,6 @@ const (
 	deliveredKept     = 7 * 24 * time.Hour
 	// unfinishedPartsMax replaces deliveredPartsMax while the rest of a study is awaited, some 43 KB.
 	unfinishedPartsMax = 4000
-	// followWait is how long an AE may take to apply a correction before a curator is asked.
-	followWait = 2 * time.Minute
 	// commitmentStay is how long the association of a request stays for the report, and commitmentStayLook how often it is asked whether that came elsewhere.
 	commitmentStay     = 3 * time.Second
 	commitmentStayLook = 250 * time.Millisecond

@@ -26,12 +26,6 @@ import (
 // answers B000 if it goes on serving an earlier version.
 var ErrKept = errors.New("it answered that it keeps its earlier copy")
 
-// oldCopy begins the error of an entry whose AE has not followed a correction. Entries store it.
-const oldCopy = "the AE keeps its old copy of this corrected study: "
-
-// IsOldCopy reports whether a text is the error of such an entry.
-func IsOldCopy(text string) bool { return strings.HasPrefix(text, oldCopy) }
-
 // The attributes that are compared with the AE's. An AE must return the first three (PS3.4
 // Table C.6-5), so an empty value of those is a difference too.
 var (
@@ -52,8 +46,7 @@ type outcome struct {
 	hasSent, isKept bool
 }
 
-// checkCopy returns a failure if the AE has an outdated copy of the study. The AE gets followWait to
-// apply a correction. Then the entry fails, and stays until a curator retries or cancels it.
+// checkCopy returns a failure if the AE has an outdated copy of the study.
 func (s *Deliverer) checkCopy(ctx context.Context, d *Delivery, o outcome) error {
 	if d.attempt == nil {
 		return nil
@@ -62,12 +55,7 @@ func (s *Deliverer) checkCopy(ctx context.Context, d *Delivery, o outcome) error
 	if why == "" || err != nil {
 		return err
 	}
-	f := &queue.Failure{Verdict: queue.Refused, After: followWait}
-	if IsOldCopy(d.attempt.Entry.Error) {
-		f.Verdict = queue.Final
-	}
-	f.Err = errors.New(oldCopy + why + "; correct the study there, then retry or cancel this entry")
-	return f
+	return queue.OldCopy(d.attempt.Entry.Error, why)
 }
 
 func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (why string, err error) {

@@ -26,6 +26,8 @@ type Event struct {
 	// Step and Message name a message of a performed procedure step.
 	Step    string `json:"step,omitempty"`
 	Message []byte `json:"message,omitempty"`
+	// Error is that of the last attempt to send the event.
+	Error string `json:"-"`
 	// Gap marks an event that stands for those which the feed has dropped.
 	Gap bool `json:"-"`
 }
@@ -188,7 +190,7 @@ func (a association) HangUp(ctx context.Context) {
 }
 
 func (r *Runner) deliver(ctx context.Context, s *Subscription, a *queue.Attempt) error {
-	e := Event{Number: a.Entry.Change, At: a.Entry.Queued, Study: a.Entry.Study}
+	e := Event{Number: a.Entry.Change, At: a.Entry.Queued, Study: a.Entry.Study, Error: a.Entry.Error}
 	if err := json.Unmarshal(a.Entry.Data, &e); err != nil {
 		return queue.Fail(queue.Final, err)
 	}

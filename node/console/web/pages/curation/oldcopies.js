@@ -1,4 +1,4 @@
-// Tells a curator that another archive has not followed a correction.
+// Tells a curator that another archive has not followed a correction or a rejection.
 
 import { post } from "../../lib/api.js";
 import { fill, h } from "../../lib/dom.js";
@@ -12,9 +12,9 @@ import { banner } from "../../lib/ui.js";
  */
 export function oldCopyReminder(signal) {
   const place = h("div", { hidden: true });
-  const filter = { kind: "forward", state: "failed" };
-  post("/api/v1/queue/list", filter, { signal }).then(({ entries }) => {
-    const open = entries?.filter((e) => e.old_copy).length ?? 0;
+  const filter = { state: "failed" };
+  Promise.all(["forward", "rejection"].map((kind) => post("/api/v1/queue/list", { ...filter, kind }, { signal }))).then((lists) => {
+    const open = lists.flatMap(({ entries }) => entries ?? []).filter((e) => e.old_copy).length;
     if (open === 0) return;
     fill(place, banner("warn", `Another archive keeps its old copy of ${count(open, "study")}`,
       h("p", null, "Correct it there. Then retry or cancel its entry in the ",

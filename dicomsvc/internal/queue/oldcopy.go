@@ -1,0 +1,28 @@
+package queue
+
+import (
+	"errors"
+	"strings"
+	"time"
+)
+
+const (
+	// oldCopy begins the error of an entry whose AE has not followed a change. Entries store it.
+	oldCopy = "the AE keeps its old copy of this corrected study: "
+	// followWait is how long an AE may take to apply a change before a curator is asked.
+	followWait = 2 * time.Minute
+)
+
+// IsOldCopy reports whether the error of an entry comes from OldCopy.
+func IsOldCopy(text string) bool { return strings.HasPrefix(text, oldCopy) }
+
+// OldCopy returns the failure of an entry whose AE has not followed a correction or a rejection.
+// previous is the error of the last attempt. The AE gets followWait to apply the change. Then the
+// entry fails, and stays until a curator retries or cancels it.
+func OldCopy(previous, why string) error {
+	f := &Failure{Verdict: Refused, After: followWait, Err: errors.New(oldCopy + why + "; correct the study there, then retry or cancel this entry")}
+	if IsOldCopy(previous) {
+		f.Verdict = Final
+	}
+	return f
+}
