@@ -256,7 +256,7 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 				t.Errorf("%s: instance %d is not what was sent", when, i)
 			}
 		}
-		for d, err := range s.archive.Headers(context.Background(), anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+		for d, err := range verdict.Aside(s.archive.Headers(context.Background(), anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}})) {
 			if err != nil {
 				t.Fatalf("%s: headers: %v", when, err)
 			}
