@@ -27,6 +27,9 @@ func TestObjectLock(t *testing.T) {
 	dir, port := t.TempDir(), freePort(t)
 	server := exec.Command(weed, "server", "-dir="+dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-volume.max=8", "-master.volumeSizeLimitMB=64", "-s3",
 		fmt.Sprint("-s3.port=", port), fmt.Sprint("-master.port=", freePort(t)), fmt.Sprint("-volume.port=", freePort(t)), fmt.Sprint("-filer.port=", freePort(t)))
+	for _, part := range []string{"s3", "master", "volume", "filer"} { // else each takes its port plus 10,000, free or not
+		server.Args = append(server.Args, fmt.Sprintf("-%s.port.grpc=%d", part, freePort(t)))
+	}
 	server.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID=osteon", "AWS_SECRET_ACCESS_KEY=not a secret")
 	var log bytes.Buffer
 	server.Stdout, server.Stderr = &log, &log
