@@ -282,6 +282,9 @@ func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.
 	if !slices.ContainsFunc(items, spooled) || plant.Is(plant.IslandOfferedEarly) {
 		return items
 	}
+	if q.cfg.Ring.Standing().Behind > 0 { // the cut may end before this node's first offer has failed
+		q.awaitSites(copyOutPatience)
+	}
 	if rest := q.copyOutAt.Sub(q.cfg.Now()); rest <= 0 || rest > copyOutAgain { // later than it can be: the clock was ahead
 		q.copySpooled(ctx, items)
 	}

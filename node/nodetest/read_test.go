@@ -248,7 +248,7 @@ func timeRetrieval(t *testing.T, n *Node, study string) (found int, took time.Du
 	return found, time.Since(began)
 }
 
-// An island applies nothing, so its retrievals wait for nothing: those of the receiver never, the others no more once it cannot be an election.
+// An island applies nothing, so its retrievals wait for nothing once it knows that the other nodes are down.
 func TestRetrievalOnAnIslandDoesNotWait(t *testing.T) {
 	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
@@ -275,7 +275,8 @@ func TestRetrievalOnAnIslandDoesNotWait(t *testing.T) {
 				if n != s.c && !later {
 					continue
 				}
-				if found, took := timeRetrieval(t, n, o.study); (found == 1) != holds || took > 500*time.Millisecond {
+				limit := map[bool]time.Duration{false: 11 * time.Second, true: 500 * time.Millisecond}[later]
+				if found, took := timeRetrieval(t, n, o.study); (found == 1) != holds || took > limit {
 					t.Errorf("%s, a holder: %v, found %d in %v", n.Name, holds, found, took)
 				}
 			}
