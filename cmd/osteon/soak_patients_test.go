@@ -141,6 +141,7 @@ func (s *soakStudy) isOnSeveralSites() bool {
 // also wants the effect of every acknowledged message.
 func (s *soakStudy) checkPatient(id, name, birth string, final bool) error {
 	p := s.person
+	id = strings.TrimPrefix(id, "X"+p.issuer+"-") // a reader that is not of her hospital gets this prefix
 	asSent := id == s.sentID && name == s.sentName
 	ids, names := []string{p.id}, []string{p.name(false)}
 	if p.married.Load() {
@@ -204,7 +205,10 @@ func (r *soakReading) take(data []byte) error {
 	r.got[i] = true
 	sent := r.dataset(i)
 	if d.String(dicom.PatientID) != r.sentID || d.String(dicom.PatientName) != r.sentName {
-		isCorrected := func(e dicom.Element) bool { return slices.Contains(soakCorrected, e.Tag) }
+		isPrefixed := strings.HasPrefix(d.String(dicom.PatientID), "X"+r.person.issuer+"-")
+		isCorrected := func(e dicom.Element) bool {
+			return slices.Contains(soakCorrected, e.Tag) || isPrefixed && e.Tag == dicom.IssuerOfPatientID
+		}
 		sent.Elements, d.Elements = slices.DeleteFunc(sent.Elements, isCorrected), slices.DeleteFunc(d.Elements, isCorrected)
 		data, _ = d.Encode(nil, dicom.ExplicitVRLittleEndian) // a failure shows as a difference
 	}
