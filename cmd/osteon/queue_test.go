@@ -106,7 +106,7 @@ func TestTheQueueThroughFailuresAndARestore(t *testing.T) {
 	b.awaitDestinations(4, func(d health.Destination) bool { return d.OnHold })
 	b.says("status", exitOK, "VNA (ian): 0 waiting, 0 failed; on hold")
 	b.says("queue retry --kind ian", exitOK, "no entry to retry", "Released 1 destination")
-	b.says("queue retry --study "+in.study, exitOK, "Queued 2 entries", "3 destinations are still on hold")
+	b.says("queue retry --study "+in.study, exitOK, "Queued 2 entries", "2 destinations are still on hold")
 	b.mustStore(&b.testNode, in)
 	b.says("study send --to VNA "+in.study, exitPartly, "on hold since the ring was restored")
 	b.says("queue retry --to VNA", exitOK, "Released 3 destinations")
