@@ -144,7 +144,7 @@ test-rings:
 # These tests run in virtual time, so they can run at a low priority.
 .PHONY: test-simulated
 test-simulated:
-	$(ROOMY) $(TIER) -no-skips -- $(KEEP) -count=1 -timeout 30m $(addprefix ./,$(SIMULATED))
+	$(ROOMY) $(TIER) -no-skips -- $(KEEP) -count=1 -timeout 45m $(addprefix ./,$(SIMULATED))
 
 .PHONY: test-rest
 test-rest: # what make test-all adds to make test

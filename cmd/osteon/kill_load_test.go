@@ -479,10 +479,11 @@ func findInstances(ctx context.Context, n *testNode, study string) (map[string]b
 	return findInSeries(ctx, n, study, study+".1")
 }
 
-// isInDoubt reports whether an answer says that nodes which do not answer may hold more images. A
-// fault makes that right for a recent study. The callers hold what did come against what was sent.
-func isInDoubt(status uint16, comment string) bool {
-	return status == statusPart && strings.Contains(comment, "nodes that may hold") ||
+// isIncomplete reports whether an answer says that it may lack images. That is right while the nodes
+// of a site do not answer, and after a store has broken off. The callers hold what did come against
+// what was acknowledged.
+func isIncomplete(status uint16, comment string) bool {
+	return status == statusPart && strings.HasPrefix(comment, "incomplete:") ||
 		status == dimse.StatusOutOfResources && strings.HasPrefix(comment, "not available now") // a part without matches
 }
 
@@ -492,7 +493,7 @@ func findInSeries(ctx context.Context, n *testNode, study, series string) (map[s
 	matches, err := find(ctx, n, "IMAGE", map[dicom.Tag]string{
 		dicom.StudyInstanceUID: study, dicom.SeriesInstanceUID: series, dicom.SOPInstanceUID: "",
 	})
-	if final, ok := errors.AsType[*dimse.StatusError](err); ok && isInDoubt(final.Status, final.ErrorComment) {
+	if final, ok := errors.AsType[*dimse.StatusError](err); ok && isIncomplete(final.Status, final.ErrorComment) {
 		err = nil
 	}
 	if err != nil {
@@ -539,7 +540,7 @@ func studyDigests(ctx context.Context, n *testNode, study string) (map[string][s
 		return nil, err
 	case readErr != nil:
 		return nil, readErr
-	case response.Status != dimse.StatusSuccess && !isInDoubt(response.Status, response.ErrorComment):
+	case response.Status != dimse.StatusSuccess && !isIncomplete(response.Status, response.ErrorComment):
 		return got, fmt.Errorf("C-GET ended with %04XH %q", response.Status, response.ErrorComment)
 	}
 	return got, client.Release(ctx)
