@@ -231,7 +231,7 @@ func Open(cfg Config) (*Archive, error) {
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Backlog: a.backlog, Tasks: a.tasks,
 		Issuer: cfg.Issuer, Call: cfg.Call, LocalTime: cfg.LocalTime, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
-	a.missing = &missing.Notes{Catalog: cfg.Catalog, Ring: a.ring}
+	a.missing = &missing.Notes{Catalog: cfg.Catalog, Ring: a.ring, Steps: a.workflowService.Uncounted}
 	a.commitments = commitment.New(commitment.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Meter: &a.meter, Backlog: a.backlog, Source: a.source, Tasks: a.tasks,
 		Call: cfg.Call, Floor: cfg.CommitFloor, Missing: a.missing, OthersMayKnow: cfg.OthersMayKnow,
@@ -245,7 +245,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.identities = identity.New(a.identityConfig())
 	a.queryService = query.New(query.Config{
 		Finder: a.finder, Catalog: cfg.Catalog, Ring: a.ring, Meter: &a.meter, LocalTime: cfg.LocalTime, Now: cfg.Now, Log: cfg.Log,
-		Identities: a.identities,
+		Identities: a.identities, Missing: a.missing,
 	})
 	if a.sealer, err = seal.New(context.Background(), a.sealConfig()); err != nil {
 		a.backlog.Close()

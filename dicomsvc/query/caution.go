@@ -46,6 +46,7 @@ func (c Caution) Texts() (texts []string) {
 type Cautions struct {
 	finder  *Finder
 	catalog *catalog.Catalog
+	missing *missing.Notes
 	view    *scope
 	survey  *identity.Survey // nil if the service has no Identities
 	outage  *retrieve.Outage // nil while all nodes are up
@@ -53,7 +54,7 @@ type Cautions struct {
 
 // Cautions returns the Cautions for a request of p.
 func (s *Service) Cautions(p catalog.Principal, act access.Action) *Cautions {
-	c := &Cautions{finder: s.finder, catalog: s.cfg.Catalog, view: s.finder.scopeOf(p, act), outage: s.finder.source.Outage()}
+	c := &Cautions{finder: s.finder, catalog: s.cfg.Catalog, missing: s.cfg.Missing, view: s.finder.scopeOf(p, act), outage: s.finder.source.Outage()}
 	if s.cfg.Identities != nil {
 		c.survey = s.cfg.Identities.Survey()
 	}
@@ -88,7 +89,7 @@ func (c *Cautions) Of(ctx context.Context, study, series string) (found Caution,
 		return found, err
 	}
 	defer done()
-	if found.Missing, err = missing.Count(ctx, r, study); err != nil {
+	if found.Missing, err = missing.Count(ctx, r, c.missing, study); err != nil {
 		return found, err
 	}
 	if mixed, err := r.Mixed(ctx, study); !mixed || err != nil {

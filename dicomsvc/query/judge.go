@@ -133,7 +133,7 @@ func (s *Service) judgeHeard(ctx context.Context, study string, h cluster.Hearin
 			return v, err
 		}
 	}
-	v.Missing, err = missing.Count(ctx, r, study)
+	v.Missing, err = missing.Count(ctx, r, s.cfg.Missing, study)
 	return v, err
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/load"
 	"osteon/raft/catalog"
 )
@@ -18,6 +19,8 @@ type Config struct {
 	Meter   *load.Meter
 	// Identities holds the links between patients. If it is nil, no query follows links.
 	Identities *identity.Service
+	// Missing has what devices have announced to this node. It may be nil.
+	Missing *missing.Notes
 	// LocalTime returns the time zone of stored dates and times that name no offset from UTC. If
 	// it is nil or returns nil, that zone is unknown.
 	LocalTime func() *time.Location

@@ -7,11 +7,9 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	rec "osteon/dicomsvc/internal/record"
@@ -413,42 +411,6 @@ func (svc *Service) schedule(ctx context.Context, p catalog.Principal, what abou
 	}
 	c.End(ctx, err)
 	return err
-}
-
-// waitingSteps is what performed steps that wait for the catalog say of scheduled ones. It is made again when others wait.
-type waitingSteps struct {
-	mu sync.Mutex
-
-	generation uint64
-	states     map[catalog.StepID]catalog.PerformedState
-}
-
-// get returns the states; the map is not changed any more.
-func (w *waitingSteps) get(ctx context.Context, svc *Service) (map[catalog.StepID]catalog.PerformedState, error) {
-	generation, subjects := svc.cfg.Backlog.MessageSubjects(backlog.MessagePerformed)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.generation == generation {
-		return w.states, nil
-	}
-	states := map[catalog.StepID]catalog.PerformedState{}
-	for _, uid := range subjects {
-		list, err := svc.performedMessages(ctx, uid)
-		if err != nil {
-			return nil, err
-		}
-		state := catalog.PerformedUnchanged
-		for _, m := range list {
-			state = max(state, m.State)
-		}
-		for _, m := range list {
-			for _, step := range m.Steps {
-				states[step] = max(states[step], state)
-			}
-		}
-	}
-	w.generation, w.states = generation, states
-	return states, nil
 }
 
 // stepState returns what has become of an entry.

@@ -129,7 +129,7 @@ func (l lack) byDevice(ctx context.Context, r *catalog.Reader, study string, uid
 
 // Describe returns how many instances a study lacks, and the devices that announced them.
 func Describe(ctx context.Context, r *catalog.Reader, study string) (count int, devices []string, _ error) {
-	list, err := lacksOf(ctx, r, study)
+	list, err := lacksOf(ctx, r, nil, study)
 	for _, l := range list {
 		all, own, err1 := l.refreshIn(ctx, r, study, "")
 		found, err2 := l.byDevice(ctx, r, study, own)
@@ -151,7 +151,7 @@ func Accept(ctx context.Context, s *record.Store, by catalog.Principal, device s
 	return accepted, record.Retry(func() error {
 		var all []record.Change
 		for _, study := range studies {
-			list, err := lacksOf(ctx, s.Reader(), study)
+			list, err := lacksOf(ctx, s.Reader(), nil, study)
 			if err != nil {
 				return err
 			}
@@ -192,7 +192,7 @@ func (l lack) accept(ctx context.Context, r *catalog.Reader, device, study strin
 		a.Digests = append(a.Digests, digest(uid))
 	}
 	slices.Sort(a.Digests)
-	l.OfSteps = 0
+	l.OfSteps, l.Due = 0, 0
 	l.keep(slices.DeleteFunc(slices.Clone(uids), a.has))
 	if _, err := r.Study(ctx, l.study); err != nil { // without a study, nothing would remove an acceptance
 		return 0, []record.Change{lacks.Put(l)}, unlessNotFound(err)

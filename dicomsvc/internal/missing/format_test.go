@@ -11,6 +11,21 @@ import (
 //go:embed testdata/accepted-1.golden
 var golden string
 
+//go:embed testdata/missing-1.golden
+var goldenLack string
+
+const UIDsMax = uidsMax
+
+func TestTheStoredLackStays(t *testing.T) {
+	w := lacks.Put(lack{Version: lackVersion, study: "2.25.1", OfSteps: 5000, Due: 5002, UIDs: []string{"2.25.1.7"}}).Record()
+	if got := fmt.Sprintf("%s\n%s\n", w.Key, w.Body); got != goldenLack {
+		t.Errorf("got %s, want %s", got, goldenLack)
+	}
+	if got, err := decode(w); err != nil || got.count() != 5000 || got.Due != 5002 {
+		t.Errorf("got %+v, error %v", got, err)
+	}
+}
+
 func TestTheStoredAcceptanceStays(t *testing.T) {
 	a := acceptance{Version: acceptedVersion, key: acceptedPrefix + "2.25.1", Digests: []string{digest("2.25.1.7")}}
 	w := acceptances.Put(a).Record()

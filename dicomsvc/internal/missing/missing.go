@@ -42,6 +42,8 @@ type lack struct {
 	Version int `json:"version"`
 	// OfSteps counts the missing instances if UIDs does not have all. The performed steps list them.
 	OfSteps int `json:"of_steps,omitempty"`
+	// Due is set if neither UIDs nor a step lists all. The study is short until it has as many versions.
+	Due int `json:"due,omitempty"`
 	// UIDs are the missing instances. Release 1.0.0 left out those of performed steps.
 	UIDs []string `json:"uids,omitempty"`
 
@@ -93,9 +95,9 @@ func unlessNotFound(err error) error {
 }
 
 // Count returns how many announced instances a study lacks. It is 0 as soon as r has the last one.
-// It checks no permission.
-func Count(ctx context.Context, r *catalog.Reader, study string) (total int, _ error) {
-	list, err := lacksOf(ctx, r, study)
+// It includes what the ring has yet to learn from here, which may be nil. It checks no permission.
+func Count(ctx context.Context, r *catalog.Reader, here *Notes, study string) (total int, _ error) {
+	list, err := lacksOf(ctx, r, here, study)
 	for _, l := range list {
 		count, err := l.countIn(ctx, r, study)
 		if err != nil {
@@ -107,10 +109,13 @@ func Count(ctx context.Context, r *catalog.Reader, study string) (total int, _ e
 }
 
 // lacksOf returns the records whose instances a study may show.
-func lacksOf(ctx context.Context, r *catalog.Reader, study string) (list []lack, _ error) {
+func lacksOf(ctx context.Context, r *catalog.Reader, here *Notes, study string) (list []lack, _ error) {
 	sources, err := catalog.SourcesOf(ctx, r, study)
 	for _, source := range sources {
 		l, err := lacks.Load(ctx, r, keyPrefix+source)
+		if err == nil {
+			err = here.addTo(ctx, r, &l)
+		}
 		if l.count() > 0 && err == nil {
 			l.homes, err = catalog.HomesOf(ctx, r, source)
 		}
@@ -229,11 +234,30 @@ func (l *lack) refresh(ctx context.Context, r *catalog.Reader, counted string) (
 		uids = slices.DeleteFunc(uids, accepted.has)
 	}
 	// A record of release 1.0.0 has only the count, which stays once the catalog has forgotten the steps.
-	if len(steps) > 0 || len(l.UIDs) >= uidsMax {
+	if len(steps) > 0 || len(l.UIDs) >= uidsMax || l.Due > 0 {
 		l.OfSteps = 0
 	}
 	l.keep(uids)
+	if err == nil && (l.Due > 0 || len(steps) == 0 && len(uids) > uidsMax) {
+		err = l.countUnlisted(ctx, r, len(uids))
+	}
 	return uids, err
+}
+
+// countUnlisted keeps count of the missing instances whose UIDs nothing lists any more.
+func (l *lack) countUnlisted(ctx context.Context, r *catalog.Reader, listed int) error {
+	arrived := 0
+	if study, err := r.Study(ctx, l.study); err == nil {
+		arrived = study.Versions
+	} else if !status.IsNotFound(err) {
+		return err
+	}
+	if l.Due = max(l.Due, arrived+listed); l.Due-arrived > len(l.UIDs) {
+		l.OfSteps = l.Due - arrived
+	} else {
+		l.Due = 0
+	}
+	return nil
 }
 
 // keep makes uids the missing instances of l.

@@ -21,6 +21,9 @@ const notedMax = 200_000
 type Notes struct {
 	Catalog *catalog.Catalog
 	Ring    *cluster.View
+	// Steps returns the completed steps of a study that the ring may not have counted yet. Each has
+	// its N-CREATE first.
+	Steps func(ctx context.Context, study string) ([][]catalog.AddPerformed, error)
 
 	mu      sync.Mutex
 	waiting []note
@@ -54,6 +57,35 @@ func (n *Notes) add(one note) {
 	if n.uids+len(one.uids) <= notedMax && !slices.ContainsFunc(n.waiting, isSame) {
 		n.waiting, n.uids = append(n.waiting, one), n.uids+len(one.uids)
 	}
+}
+
+// addTo adds to a study's record what was announced to this node, so that an island counts it too.
+func (n *Notes) addTo(ctx context.Context, r *catalog.Reader, l *lack) error {
+	if n == nil || !n.Catalog.Reached(catalog.EditionArrivals) {
+		return nil
+	}
+	var uids []string
+	n.mu.Lock()
+	for _, one := range n.waiting {
+		if one.study == l.study {
+			uids = append(uids, one.uids...)
+		}
+	}
+	n.mu.Unlock()
+	steps, err := n.Steps(ctx, l.study)
+	for _, s := range steps {
+		a := step(s).announced()
+		if excused, err := isExcused(ctx, r, a.device); err != nil {
+			return err
+		} else if !excused && step(s).state() == catalog.PerformedCompleted {
+			uids = append(uids, a.listed...)
+		}
+	}
+	if len(uids) > 0 && err == nil {
+		l.UIDs = append(l.UIDs, uids...)
+		_, err = l.refresh(ctx, r, "")
+	}
+	return err
 }
 
 // Run passes the notes to the ring until ctx ends.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
-	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
@@ -98,11 +97,8 @@ func (w *world) announce(device, study string, first, last int) {
 // lacks checks the count as a read sees it now.
 func (w *world) lacks(study string, want int) {
 	w.Helper()
-	r, done, err := w.archive.Backlog().ReaderOf(w.Context(), backlog.AboutStudy(study))
-	w.is(err, nil)
-	defer done()
-	if got, err := missing.Count(w.Context(), r, study); got != want || err != nil {
-		w.Fatalf("%s lacks %d, error %v; want %d", study, got, err, want)
+	if got, err := w.archive.Queries().Judge(w.Context(), study); got.Missing != want || err != nil {
+		w.Fatalf("%s lacks %d, error %v; want %d", study, got.Missing, err, want)
 	}
 }
 
@@ -265,6 +261,59 @@ func TestALongListWithoutAStepCanBeFilled(t *testing.T) {
 		w.lacks("2.25.1", 4100)
 		w.send("2.25.1", 0, 4)
 		w.lacks("2.25.1", 4095)
+	})
+}
+
+func TestTheBeginningOfALongListIsNotForgotten(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var uids []string
+		for n := range missing.UIDsMax + 4 {
+			uids = append(uids, image("2.25.1", n))
+		}
+		w.is(missing.Recount(w.Context(), w.archive.Ring().Records(), admin, "2.25.1", uids...), nil)
+		w.send("2.25.1", 4, missing.UIDsMax+3)
+		w.rest()
+		w.lacks("2.25.1", 4)
+		w.send("2.25.1", 0, 0)
+		w.lacks("2.25.1", 3)
+		w.accepts("2.25.1", 3)
+		w.send("2.25.1", 1, 1)
+		w.rest()
+		w.lacks("2.25.1", 0)
+	})
+}
+
+func TestAnIslandCountsWhatItsDevicesAnnounce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := nodetest.New(t, nodetest.Config{})
+		defer r.Close()
+		r.Found("a1", "a")
+		r.Join("a2", "a")
+		r.Join("b1", "b")
+		var island []*world
+		for _, name := range []string{"c1", "c2"} {
+			n := r.Join(name, "c").Node()
+			island = append(island, &world{T: t, node: n, archive: n.Archive()})
+		}
+		r.AwaitReady()
+		w := island[0]
+		w.rest()
+		r.Net.Split("c1", "c2")
+		time.Sleep(time.Minute)
+		w.send("2.25.1", 1, 2)
+		w.announce("CT", "2.25.1", 1, 40)
+		time.Sleep(2 * time.Minute)
+		for _, w := range island {
+			w.lacks("2.25.1", 38)
+		}
+		w.send("2.25.1", 3, 4)
+		r.Net.Heal()
+		for range 600 { // no moment between the island's count and the ring's has a success
+			w.lacks("2.25.1", 36)
+			time.Sleep(100 * time.Millisecond)
+		}
+		w.send("2.25.1", 5, 40)
+		w.lacks("2.25.1", 0)
 	})
 }
 

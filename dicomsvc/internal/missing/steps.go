@@ -11,7 +11,14 @@ import (
 )
 
 // A step has the messages of a performed procedure step, with its N-CREATE first.
-type step []catalog.PerformedMessage
+type step []catalog.AddPerformed
+
+func stepOf(messages []catalog.PerformedMessage) (s step) {
+	for _, m := range messages {
+		s = append(s, m.AddPerformed)
+	}
+	return s
+}
 
 func (s step) state() (state catalog.PerformedState) {
 	for _, m := range s {
@@ -70,7 +77,7 @@ func stepsOf(ctx context.Context, r *catalog.Reader, study string) (steps []step
 			continue
 		}
 		if messages, err := r.Performed(ctx, uid); err == nil {
-			steps = append(steps, messages)
+			steps = append(steps, stepOf(messages))
 		} else if unlessNotFound(err) != nil {
 			return nil, err
 		}
@@ -111,7 +118,7 @@ func IsClosed(ctx context.Context, r *catalog.Reader, study string) (bool, error
 // RecountStep is Recount for the studies of a performed procedure step, if that is completed.
 func RecountStep(ctx context.Context, s *record.Store, by catalog.Principal, sopInstanceUID string) error {
 	messages, err := s.Reader().Performed(ctx, sopInstanceUID)
-	if err != nil || step(messages).state() != catalog.PerformedCompleted || !messages[0].Create {
+	if err != nil || stepOf(messages).state() != catalog.PerformedCompleted || !messages[0].Create {
 		return unlessNotFound(err)
 	}
 	for _, study := range studiesIn(messages[0].Body) {
