@@ -14,8 +14,12 @@ import (
 // This file lists all studies for a caller who keeps a copy of the archive. It ignores the limits of
 // a role, so a door must refuse a limited caller. The door also audits the answer.
 
-// uncopiedMax bounds Position.Uncopied.
-const uncopiedMax = 1000
+const (
+	// uncopiedMax bounds Position.Uncopied.
+	uncopiedMax = 1000
+	// editionWholeFeed is the first edition whose change feed has every answer about a version.
+	editionWholeFeed = 8
+)
 
 // A Position is a place in the change feed of one ring.
 type Position struct {
@@ -38,6 +42,9 @@ func (s *Service) Position(ctx context.Context, p catalog.Principal) (at Positio
 	at.Ring, at.IsCurrent = s.cfg.Catalog.RingTag(), s.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout)
 	if at.Change, err = s.LastChange(ctx, p); err != nil {
 		return Position{}, err
+	}
+	if !s.cfg.Catalog.Reached(editionWholeFeed) {
+		at.Change = 0 // so the next run compares every study
 	}
 	absent, _, err := s.Absent(ctx, p, catalog.Query{Level: catalog.LevelStudy}, uncopiedMax)
 	at.Uncopied = len(absent)

@@ -386,3 +386,51 @@ func TestAPatientsDiscHasAStudyThatAnotherNodeHasJustStored(t *testing.T) {
 		}
 	})
 }
+
+func TestAPatientsDiscSaysThatItMayLackAStudy(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.twoSites()
+		w.use("b1")
+		w.store("2.25.1", 1, ann)
+		w.use("a1")
+		isMarked := func() bool {
+			studies, mayLack, err := w.exports.StudiesOf(w.Context(), officer, catalog.PatientKey{ID: "A"})
+			w.must(err)
+			if !slices.Equal(studies, []string{"2.25.1"}) {
+				w.Fatalf("the disc has the studies %q", studies)
+			}
+			return mayLack
+		}
+		if isMarked() {
+			w.Error("the disc is marked while all nodes answer")
+		}
+		w.ring.Net.Split("b1", "b2")
+		time.Sleep(time.Minute)
+		if !isMarked() {
+			w.Error("the disc has no mark while the patient's exam may go on at a site that is cut off")
+		}
+	})
+}
+
+// The feed of edition 7 lacks some answers about versions, so it cannot vouch for a study.
+func TestAnExportDoesNotTrustTheFeedOfAnEarlierEdition(t *testing.T) {
+	inWorld(t, func(w *world) {
+		setEdition := func(edition string) {
+			_, _, err := w.ring.Node("a1").Node().Catalog().Do(w.Context(), officer, catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte(edition)})
+			w.must(err)
+		}
+		compares := func(want int) {
+			w.Helper()
+			if w.export(0); w.revisions != want {
+				w.Errorf("the export compared %d studies, want %d", w.revisions, want)
+			}
+		}
+		setEdition("7")
+		w.store("2.25.1", 1, ann)
+		w.export(0, "2.25.1")
+		compares(1)
+		setEdition("8")
+		compares(1)
+		compares(0)
+	})
+}
