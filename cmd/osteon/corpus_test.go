@@ -650,7 +650,7 @@ func (w *corpusWorker) checkFound(s *corpusStudy, finder *testNode, want []*corp
 	}
 	for uid, instances := range series {
 		matches, err := w.find(finder, s.uid, uid, instances...)
-		if final, ok := errors.AsType[*dimse.StatusError](err); ok && final.Status == statusPart && w.parts[s.uid] {
+		if final, ok := errors.AsType[*dimse.StatusError](err); ok && final.Status == dimse.StatusCoerced && w.parts[s.uid] {
 			err = nil
 		}
 		if err != nil || len(matches) != len(instances) {
@@ -741,7 +741,7 @@ func wantCompleted(response dimse.Response, n int) error {
 		return err
 	case response.Status == dimse.StatusSuccess:
 		return nil
-	case response.Status == statusPart && len(response.FailedInstances) == 0:
+	case response.Status == dimse.StatusCoerced && len(response.FailedInstances) == 0:
 		return errors.Join(errEndedAsPart, err)
 	}
 	return err

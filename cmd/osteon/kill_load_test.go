@@ -483,11 +483,9 @@ func findInstances(ctx context.Context, n *testNode, study string) (map[string]b
 // of a site do not answer, and after a store has broken off. The callers hold what did come against
 // what was acknowledged.
 func isIncomplete(status uint16, comment string) bool {
-	return status == statusPart && strings.HasPrefix(comment, "incomplete:") ||
+	return status == dimse.StatusCoerced && strings.HasPrefix(comment, "incomplete:") ||
 		status == dimse.StatusOutOfResources && strings.HasPrefix(comment, "not available now") // a part without matches
 }
-
-const statusPart = 0xB000
 
 func findInSeries(ctx context.Context, n *testNode, study, series string) (map[string]bool, error) {
 	matches, err := find(ctx, n, "IMAGE", map[dicom.Tag]string{

@@ -123,7 +123,6 @@ func (s *soak) scanner(home *testNode, issuer string, rng *rand.Rand) {
 				n = s.next(n)
 				continue
 			}
-			study.sites.Store(n.Site, true)
 			study.acked.Add(1)
 			s.acked.Add(1)
 			i, due = i+1, due.Add(soakPace)
@@ -144,6 +143,7 @@ func (s *soak) scanner(home *testNode, issuer string, rng *rand.Rand) {
 // storeImage judges a store by P1 and P15, and a small one by P2.
 func (s *soak) storeImage(link *soakAssociation, n *testNode, study *soakStudy, i int) bool {
 	began := time.Now()
+	study.sites.Store(n.Site, true)
 	err := link.store(s.ctx, n, study.image(i))
 	excused, kind := s.history.troubles(n, began), "store"
 	if study.side > 32 {

@@ -59,7 +59,7 @@ type soakStudy struct {
 	careless, emergency, old, doomed bool
 
 	acked            atomic.Int64 // the first images
-	sites            sync.Map     // that have acknowledged one
+	sites            sync.Map     // to which one was sent, also for the second time
 	merged, reported atomic.Bool  // a node has acknowledged the message
 	deleted          atomic.Bool
 	mayBeDeleted     bool // an attempt has failed, and may have had an effect
