@@ -95,6 +95,10 @@ func (r *run) dicom(ctx context.Context, u upload, result *Result) error {
 	if err != nil {
 		return err
 	}
+	if !r.preview && r.isOwnCopy(ctx, o, held) {
+		result.Outcome = Duplicate
+		return nil
+	}
 	filing, err := r.precedentFor(ctx, o.header, held)
 	switch {
 	case err != nil:

@@ -3,6 +3,7 @@ package transform
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
@@ -50,7 +51,7 @@ func (c *Correction) Apply(d *dicom.Dataset) error {
 func (c *Correction) note(d, before *dicom.Dataset, reason string) {
 	note := &dicom.Dataset{}
 	note.Set(dicom.Element{Tag: dicom.ModifiedAttributesSequence, VR: dicom.SQ, Items: []*dicom.Dataset{before}})
-	note.SetStrings(dicom.AttributeModificationDateTime, c.Change.At.UTC().Format("20060102150405.000000")+"+0000")
+	note.SetStrings(dicom.AttributeModificationDateTime, noteTime(c.Change.At))
 	note.SetStrings(dicom.ModifyingSystem, "OSTEON")
 	note.SetStrings(dicom.SourceOfPreviousValues)
 	note.SetStrings(dicom.ReasonForTheAttributeModification, reason)
@@ -59,6 +60,13 @@ func (c *Correction) note(d, before *dicom.Dataset, reason string) {
 		notes = slices.Clone(el.Items)
 	}
 	d.Set(dicom.Element{Tag: dicom.OriginalAttributesSequence, VR: dicom.SQ, Items: append(notes, note)})
+}
+
+func noteTime(at time.Time) string { return at.UTC().Format("20060102150405.000000") + "+0000" }
+
+// IsNoteOf reports whether an item of the Original Attributes Sequence records a change of a certain time.
+func IsNoteOf(note *dicom.Dataset, at time.Time) bool {
+	return note.String(dicom.AttributeModificationDateTime) == noteTime(at)
 }
 
 func (c *Correction) amend(d *dicom.Dataset) error {
