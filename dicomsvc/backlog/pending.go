@@ -146,7 +146,10 @@ func (s *pendingSet) keep(e catalog.Queued) {
 		entry.due = e.Due
 	}
 	if entry.item != nil {
-		mergeArrival(e.Item, entry.item)
+		last := e.Item.Instance
+		if mergeArrival(e.Item, entry.item); entry.sameUID != nil && last.ReceivedAt.After(entry.item.ReceivedAt) { // it takes back a version that came between
+			e.Item.Instance = last
+		}
 	}
 	entry.item, s.itemsChanged = e.Item, s.generation
 	entry.changed, entry.again = max(entry.changed, e.Changed), known || e.Changed != e.Number

@@ -80,6 +80,13 @@ func (s *state) settle(r *CorrectionRecord) (Result, error) {
 		return refuse(CodeUnknown, "quality control has no such open question about this version; see osteon qc list"), nil
 	}
 	r.item = item
+	if r.Kind == ServeVersion && r.IsAutomatic() && err == nil {
+		if asked, err := decodeQCRow(nil, item); err != nil {
+			return Result{}, s.fault(err)
+		} else if asked.IsTakenBack {
+			return refuse(CodeRaced, "the device has sent another version again since"), nil
+		}
+	}
 	return Result{}, err
 }
 

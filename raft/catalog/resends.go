@@ -158,7 +158,10 @@ func (s *state) askAgain(it *AddItem, known time.Time) error {
 		return nil
 	}
 	served, err := s.servedOf(it.SOPInstanceUID)
-	if served == nil || err != nil || served.in.Version == it.Version || !it.ReceivedAt.After(served.in.ReceivedAt) {
+	if served == nil || err != nil || !it.ReceivedAt.After(served.in.ReceivedAt) {
+		return err
+	}
+	if err := s.markTakenBack(it); err != nil || served.in.Version == it.Version {
 		return err
 	}
 	for _, key := range [][]byte{keyQC(QCDigest, it.Version), keyQC(QCPlace, it.Version), keySplitVersion(it.Version)} {
@@ -167,6 +170,47 @@ func (s *state) askAgain(it *AddItem, known time.Time) error {
 		}
 	}
 	s.raiseFurther(it, served.in)
+	return nil
+}
+
+// markTakenBack marks the questions about the versions that a repeated version has followed. Their
+// sender has changed its mind, so only a person may serve them. The repeated version loses its mark.
+func (s *state) markTakenBack(it *AddItem) error {
+	if able, err := s.reached(8); !able || err != nil {
+		return err
+	}
+	known, err := s.versionsOf(it.SOPInstanceUID)
+	if err != nil {
+		return err
+	}
+	var versions []VersionID
+	for _, e := range known.row {
+		versions = append(versions, e.version)
+	}
+	for _, v := range known.sealed {
+		versions = append(versions, v.in.Version)
+	}
+	for _, version := range versions {
+		key := keyQC(QCDigest, version)
+		row, err := s.get(key)
+		if err != nil {
+			return err
+		} else if row == nil {
+			continue
+		}
+		item, err := decodeQCRow(key, row)
+		if err != nil {
+			return s.fault(err)
+		}
+		asked, err := s.version(version)
+		if err != nil {
+			return err
+		}
+		if asked != nil && it.ReceivedAt.After(asked.in.ReceivedAt) && item.IsTakenBack != (version != it.Version) {
+			item.IsTakenBack = !item.IsTakenBack
+			s.set(key, encodeQCRow(item))
+		}
+	}
 	return nil
 }
 

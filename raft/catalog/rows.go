@@ -578,7 +578,10 @@ func encodeQCRow(it QCItem) []byte {
 	b := appendString([]byte{rowVersion}, it.SOPInstanceUID)
 	b = appendString(appendString(b, it.StudyInstanceUID), it.SeriesInstanceUID)
 	b = appendString(b, it.ServedStudy)
-	return appendTime(append(b, it.Served[:]...), it.At)
+	if b = appendTime(append(b, it.Served[:]...), it.At); it.IsTakenBack {
+		b = append(b, 1)
+	}
+	return b
 }
 
 func decodeQCRow(key, b []byte) (QCItem, error) {
@@ -595,5 +598,8 @@ func decodeQCRow(key, b []byte) (QCItem, error) {
 	it.ServedStudy = d.string(maxUIDBytes)
 	d.fixed(it.Served[:])
 	it.At = d.time()
+	if it.IsTakenBack = len(d.b) > 0; it.IsTakenBack {
+		d.version(1)
+	}
 	return it, rowError("QC", d)
 }

@@ -294,6 +294,8 @@ type QCItem struct {
 	ServedStudy       string    // QCPlace: the study that the UID is served in
 	Served            VersionID // QCDigest and QCPlace: the version that is served
 	At                time.Time // ring time
+	// IsTakenBack is set if an earlier version has arrived again after this one, from edition 8 on.
+	IsTakenBack bool
 }
 
 // Level is an information level that tombstones, overlays, holds and queries speak of.

@@ -92,3 +92,11 @@ func TestGoldenVerdicts(t *testing.T) {
 		t.Error("verdicts do not need edition 7")
 	}
 }
+
+func TestGoldenQuestionThatWasTakenBack(t *testing.T) {
+	want := QCItem{SOPInstanceUID: "2.25.1.1.1", StudyInstanceUID: "2.25.1", SeriesInstanceUID: "2.25.1.1", At: at(1), IsTakenBack: true}
+	got, err := decodeQCRow(nil, golden(t, "row-question-taken-back.golden", encodeQCRow(want)))
+	if err != nil || !got.IsTakenBack || !got.At.Equal(want.At) || got.SOPInstanceUID != want.SOPInstanceUID {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
