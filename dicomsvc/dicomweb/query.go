@@ -103,6 +103,11 @@ func (q *searchQuery) wantHeaders() {
 	if q.query.Level != dicomsvc.LevelImage {
 		return
 	}
+	if q.all { // the catalog has some of these only until the study is sealed
+		for _, tag := range dicom.IndexedAttributes(int(dicomsvc.LevelImage)) {
+			q.include[tag] = true
+		}
+	}
 	for tag := range q.include {
 		if query.InHeaders(tag) && !slices.ContainsFunc(q.query.Keys, func(k dicomsvc.Key) bool { return k.Tag == tag }) {
 			q.query.Keys = append(q.query.Keys, dicomsvc.Key{Tag: tag, VR: dicom.VROf(tag)})

@@ -73,3 +73,23 @@ func (w *world) bringBackOurOwnDisc() {
 		fail(lost, "nobody asks about a file that was edited after it left")
 	}
 }
+
+func TestAllFieldsAreTheSameAfterSealing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.dice = rand.New(rand.NewPCG(0, 0))
+		w.setUp()
+		p := w.newcomer("ROWAN", "RUTH", "19630405")
+		s := w.newStudy(p, p.home)
+		file := image(w.newItem(s), p.exactly(), p.home)
+		file.SetStrings(dicom.SliceThickness, "1.25")
+		w.storeAs(p.home.issuer, file)
+		for _, when := range []string{"before", "after"} {
+			if a := w.ask(root, "GET /dicom-web/studies/"+s.uid+"/instances?includefield=all", nil); !strings.Contains(a.text, `"00180050":{"vr":"DS","Value":[1.25]}`) {
+				t.Errorf("%s sealing: %s", when, a.text)
+			}
+			w.awaitSafe()
+		}
+	})
+}
