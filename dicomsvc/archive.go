@@ -264,7 +264,8 @@ func Open(cfg Config) (*Archive, error) {
 	})
 	a.curateService = curate.New(curate.Config{
 		Ring: a.ring, Guard: a.guard, Catalog: cfg.Catalog, Backlog: a.backlog, Source: a.source, Ingest: a.ingestService,
-		Retrieval: a.retrieveService, Finder: a.finder, Identities: a.identities, Retention: cfg.Retention, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
+		Retrieval: a.retrieveService, Finder: a.finder, Identities: a.identities, Judge: a.queryService.Judge,
+		Retention: cfg.Retention, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.curator = curate.NewWorker(curate.WorkerConfig{Service: a.curateService, Finder: a.finder, Tasks: a.tasks})
 	a.fetchService = exchange.NewFetcher(a.fetcherConfig())

@@ -6,7 +6,9 @@ import (
 	"io"
 
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/status"
 	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 // removalFlags name a study, or a part of it.
@@ -100,7 +102,9 @@ func (g *Globals) removed(study, state string, act func(*admin.Client) error) er
 	if err != nil {
 		return err
 	}
-	if err := act(client); err != nil {
+	if err := act(client); err != nil && client.Verdict().IsPart() {
+		return fmt.Errorf("%w: %s", term.ErrPartly, status.Message(err, config.ErrRing))
+	} else if err != nil {
 		return err
 	}
 	return g.print(map[string]string{"study": study, "state": state}, func(w io.Writer) { fmt.Fprintln(w, state) })

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
@@ -29,7 +30,8 @@ type Hold struct {
 
 // Reject hides instances, and counts them no more, as the rule for the code says (catalog.RejectionRules): code is the
 // Code Value of a rejection note's title, "113001" for instance. Errors: ErrDenied, ErrNotFound, ErrMalformed for a code
-// that rejects nothing, ErrUnavailable while the ring cannot decide.
+// that rejects nothing, ErrUnavailable while the ring cannot decide. The error wraps a verdict.Verdict if the instances
+// here are rejected, but nodes that do not answer may hold more.
 func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal, code string) error {
 	reason := catalog.ReasonOf(code)
 	if reason == 0 {
@@ -45,6 +47,13 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 	}
 	if err := s.fetchRejected(ctx, p, what); err != nil {
 		return err
+	}
+	var v verdict.Verdict
+	if len(what.Instances) == 0 && cluster.IsClient(p) && s.cfg.Judge != nil {
+		var err error
+		if v, err = s.cfg.Judge(ctx, what.Study); err != nil {
+			return err
+		}
 	}
 	commands, err := s.noteDecision(ctx, p, what, reason)
 	if err != nil {
@@ -65,6 +74,9 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 	if marked && (errors.Is(err, status.ErrConflict) || errors.Is(err, status.ErrNotFound)) { // refused: it was not hidden
 		_, _, undo := s.catalog.Do(ctx, s.cfg.Ring.AsSystem(), markHidden(what.Study, ""))
 		err = errors.Join(err, undo)
+	}
+	if err == nil && v.InDoubt {
+		return fmt.Errorf("only the images that are here were rejected; repeat the rejection when all nodes answer: %w", verdict.Verdict{InDoubt: true})
 	}
 	return err
 }

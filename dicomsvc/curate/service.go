@@ -14,10 +14,11 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/verdict"
 	"osteon/raft/catalog"
 )
 
-// Config is what a Service is made with. All fields but Identities, Retrieval and Retention are required.
+// Config is what a Service is made with. All fields but Identities, Judge, Retrieval and Retention are required.
 type Config struct {
 	Ring    *cluster.View
 	Guard   *access.Guard
@@ -32,6 +33,8 @@ type Config struct {
 	Retrieval *retrieve.Service
 	// Identities judges the studies whose patient is in question.
 	Identities *identity.Service
+	// Judge returns the verdict on a study.
+	Judge func(ctx context.Context, study string) (verdict.Verdict, error)
 	// Retention returns the ring's retention rules. Without rules, studies are kept for ever.
 	Retention func() []RetentionRule
 	Now       func() time.Time

@@ -46,6 +46,9 @@ func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Princi
 		case route.Answer.Format == FormatRedirect && isNavigation(r):
 			returnToSignIn(w, r, err)
 		default:
+			if part, isPart := errors.AsType[verdict.Verdict](err); isPart {
+				c.verdict.Add(part)
+			}
 			out.warn()
 			writeAdminError(w, r, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
@@ -114,6 +115,33 @@ func TestACutLinePutsOnlyTheOpenStudiesInDoubt(t *testing.T) {
 			}
 			return v.IsPlain()
 		})
+	})
+}
+
+func TestTheRejectionOfAStudyInDoubtEndsAsAPart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		const study = "2.25.81"
+		reject := func() error {
+			return s.node("b1").Node().Archive().Curation().Reject(t.Context(), person("ann"), curate.Removal{Study: study}, "113037")
+		}
+		s.grow("c1", study, 2)
+		time.Sleep(10 * time.Second)
+		s.ring.Net.Split("c1", "c2")
+		time.Sleep(time.Minute)
+		s.grow("c1", study, 2)
+		if v, _ := errors.AsType[verdict.Verdict](reject()); !v.InDoubt {
+			t.Error("the rejection of half a study ends as a success")
+		}
+		if count, _ := s.listed("b1", study); count != 0 {
+			t.Errorf("%d images are still shown", count)
+		}
+		s.ring.Net.Heal()
+		s.ring.Await("the rejection is whole", func() bool { return reject() == nil })
+		if count, err := s.listed("b1", study); count != 0 || err != nil {
+			t.Errorf("%d images are shown after the rejection, error %v", count, err)
+		}
 	})
 }
 
