@@ -75,7 +75,7 @@ func outcomeOfSends(entries []dispatch.Entry) error {
 
 // printOldCopies adds the questions that lie in the outgoing queue to those of quality control.
 func printOldCopies(ctx context.Context, w io.Writer, client *admin.Client) {
-	for _, kind := range []string{"forward", "rejection"} {
+	for _, kind := range []string{"forward", "rejection", "send"} {
 		list, _ := client.Queue(ctx, dispatch.Filter{Kind: kind, State: dispatch.Failed}) // osteon doctor reports such entries too
 		if open := slices.DeleteFunc(list.Entries, func(e dispatch.Listed) bool { return !e.OldCopy }); len(open) > 0 {
 			fmt.Fprintf(w, "Another archive keeps its old copy of %s; see osteon queue list --kind %s --state failed\n",

@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
@@ -76,8 +77,12 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 	}
 	receiver, _ := s.cfg.Guard.Directory().Lookup(ae)
 	mayName := func(catalog.PatientKey) bool { return true }
-	if study, err := s.catalog.Study(ctx, c.Study); err == nil && receiver.Notices&catalog.NoticeRejection == 0 && len(receiver.Views) > 0 {
-		mayName = func(key catalog.PatientKey) bool { return key == study.PatientKey } // the view may not cover a former patient
+	if receiver.Notices&catalog.NoticeRejection == 0 && len(receiver.Views) > 0 {
+		study, err := s.catalog.Study(ctx, c.Study)
+		if err != nil && !status.IsNotFound(err) {
+			return queue.Fail(queue.Refused, err)
+		}
+		mayName = func(key catalog.PatientKey) bool { return err == nil && key == study.PatientKey } // the view may not cover a former patient
 	}
 	for _, note := range notes {
 		found, err := s.catalog.Locate(ctx, note.SOPInstanceUID)
@@ -106,9 +111,12 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 }
 
 // checkHidden asks a second archive for one rejected instance of each series of a study. An archive
-// without IOCM stores a note like any other object, and goes on showing the images. One that does
-// not answer C-FIND cannot be checked. An image that was rejected for its quality may stay visible.
+// without IOCM stores a note like any other object, and goes on showing the images. One that
+// refuses C-FIND cannot be checked. An image that was rejected for its quality may stay visible.
 func (w *Worker) checkHidden(ctx context.Context, client *dimse.Client, c notify.Event) error {
+	if !client.Accepts(dimse.StudyRootFind, "") {
+		return nil
+	}
 	samples := map[string]catalog.Instance{}
 	for l, err := range w.cfg.Service.catalog.Versions(ctx, c.Study, "") {
 		if err != nil {
@@ -118,18 +126,24 @@ func (w *Worker) checkHidden(ctx context.Context, client *dimse.Client, c notify
 			samples[l.Instance.SeriesInstanceUID] = l.Instance
 		}
 	}
+	conn := remote.NewConn(func(context.Context) (*dimse.Client, error) { return client, nil }, dimse.StudyRootFind)
 	for _, in := range samples {
 		keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.StudyInstanceUID, in.StudyInstanceUID,
 			dicom.SeriesInstanceUID, in.SeriesInstanceUID, dicom.SOPInstanceUID, in.SOPInstanceUID)
-		isShown := false
-		for match, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootFind, Identifier: keys}) {
-			isShown = isShown || err == nil && match != nil && match.String(dicom.SOPInstanceUID) == in.SOPInstanceUID
+		isShown, failure := false, error(nil)
+		for match, err := range conn.Find(ctx, keys) {
+			isShown, failure = isShown || err == nil && match != nil && match.String(dicom.SOPInstanceUID) == in.SOPInstanceUID, err
 		}
-		if isShown {
+		switch {
+		case isShown:
 			return queue.OldCopy(c.Error, "C-FIND still shows a rejected image")
+		case remote.IsRefusal(failure):
+			return nil
+		case failure != nil:
+			return queue.Unchecked(c.Error)
 		}
 	}
-	return ctx.Err()
+	return nil
 }
 
 func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, ae string, l catalog.Located) error {

@@ -167,6 +167,7 @@ type destination struct {
 	handle http.HandlerFunc // replaces the DICOMweb server
 	status uint16           // answers a C-STORE that was taken
 	finds  []*dicom.Dataset // the matches of every C-FIND at their level; nil: the AE refuses C-FIND
+	aborts bool             // ends the connection at each C-FIND
 }
 
 func (d *destination) set(change func()) {

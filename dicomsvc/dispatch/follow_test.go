@@ -19,7 +19,12 @@ import (
 
 func (d *destination) Find(_ context.Context, r *dimse.FindRequest, yield func(*dicom.Dataset, uint16) error) dimse.Result {
 	var finds []*dicom.Dataset
-	if d.set(func() { finds = d.finds }); finds == nil {
+	d.set(func() {
+		if finds = d.finds; d.aborts {
+			d.conn.Close()
+		}
+	})
+	if finds == nil {
 		return dimse.Result{Status: dimse.StatusNotAuthorized}
 	}
 	for _, found := range finds {
@@ -224,6 +229,7 @@ func TestNewValuesAfterARejectionSendNoStudyAgain(t *testing.T) {
 			return has
 		})
 		w.wantReceived(vna, 1) // the note
+		vna.shows("ZQ-4815", "Zimmerli^Quirin")
 		w.giveAway(study)
 		w.ring.Await("a correction still sends it", func() bool { return slices.Contains(vna.got(), study+".1.2") })
 	})

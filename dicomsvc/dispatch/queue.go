@@ -78,7 +78,7 @@ type invalid struct{ error }
 
 func (invalid) Is(target error) bool { return target == status.ErrMalformed }
 
-// Config is what New needs. All fields but Skip, Select, Web, Local and Backlog are required.
+// Config is what New needs. All fields but Skip, Select, Objection, Copies, Web, Local and Backlog are required.
 type Config struct {
 	Catalog   *catalog.Catalog
 	Ring      *cluster.View
@@ -96,6 +96,11 @@ type Config struct {
 	Skip func(*retrieve.Instance) bool
 	// Select returns those instances of a study that a route sends.
 	Select func(ctx context.Context, route string, all []*retrieve.Instance) ([]*retrieve.Instance, error)
+	// Objection says why its route no longer lets an item leave, or returns "". isBegun is set if the
+	// destination has some of the study already.
+	Objection func(ctx context.Context, item Item, isBegun bool) (string, error)
+	// Copies checks that the destination of a route has followed a correction.
+	Copies *exchange.Deliverer
 	Now    func() time.Time
 	Log    *slog.Logger
 	// Local keeps the sends that users ask for without a quorum. Backlog knows the studies that
@@ -113,6 +118,7 @@ type Queue struct {
 
 	seesBacklog bool             // see withBacklog
 	judged      *verdict.Verdict // see Judging
+	follows     bool             // see Follow
 }
 
 // New returns a Queue that sends nothing until Run is called.
@@ -183,6 +189,25 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 	return q.add(ctx, p, nil, items)
 }
 
+// Follow queues a corrected study again for a route that has queued it before. It drops the item if
+// the destination is gone, or is known to have nothing of the study.
+func (q *Queue) Follow(ctx context.Context, item Item) error {
+	if err := q.checkDestination(ctx, item); status.IsNotFound(err) {
+		return nil
+	}
+	e, err := q.queue.Like(ctx, queue.Entry{Study: item.Study, Lane: queue.Lane{To: item.To}, Route: item.Route})
+	if err != nil || e.State != "" && e.State != queue.Sending && e.Sent == 0 && !e.Corrected {
+		return err
+	}
+	if isSame, err := q.cfg.Copies.IsOnlyRedescribed(ctx, item.Study); isSame || err != nil {
+		return err
+	}
+	view := *q
+	view.follows = true
+	_, err = view.Add(ctx, q.cfg.Ring.AsSystem(), item)
+	return err
+}
+
 // A Grant is the study's patient and the user's mandate at the time when the user chose the study.
 type Grant struct {
 	Holder  catalog.Holder
@@ -248,7 +273,7 @@ func (q *Queue) add(ctx context.Context, p catalog.Principal, g *Grant, items []
 			return nil, err
 		}
 		e := queue.Entry{Study: item.Study, Series: item.Series, Content: string(item.Content), Lane: queue.Lane{Kind: item.Kind, To: item.To}, Profile: item.Profile, Route: item.Route, Instances: study.Instances}
-		if e.Change = item.Change; item.Route == "" {
+		if e.Change, e.Corrected = item.Change, q.follows; item.Route == "" {
 			e.By, e.Owner, e.Mandate = nameOf(c.Who), owner, q.cfg.Guard.Mandate(c.Who)
 		}
 		holder, err := q.holder(ctx, item.Study)

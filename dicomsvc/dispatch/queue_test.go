@@ -128,6 +128,7 @@ func TestARouteSendsOnlyNewObjectsAndNoneOfTheDestinationsOwn(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		d := w.register("AE")
 		d.set(func() { d.slow = time.Second })
+		w.post("routes", `{"name":"lungs","when":"true","to":"AE"}`)
 		w.store("CT", study, 1, 4)
 		item := dispatch.Item{Study: study, To: "AE", Route: "lungs", Change: 5}
 		id := w.add(item)

@@ -39,7 +39,7 @@ type Entry struct {
 	// Partial is set while the destination has all that is here, and the entry waits for the rest of
 	// the study. Error then says what is lacking.
 	Partial bool `json:"partial,omitempty"`
-	// OldCopy is set if the AE of a forwarded study has not followed a correction or a rejection.
+	// OldCopy is set if the AE of a forwarded or routed study has not followed a correction or a rejection.
 	OldCopy bool `json:"old_copy,omitempty"`
 
 	// Of the study's Instances, the destination has Sent. The last attempt could not send Failed,

@@ -105,6 +105,7 @@ func (q *Queue) post(ctx context.Context, web *webclient.Client, s exchange.Ship
 	for _, r := range refusals {
 		if r.IsDuplicate() {
 			s.Duplicate()
+			s.Kept()
 			continue
 		}
 		refused[r.SOPInstanceUID] = errors.New("the server's receipt does not list the object")

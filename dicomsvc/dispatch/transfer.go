@@ -36,6 +36,7 @@ type transfer struct {
 	project *project.Project // nil without a profile
 	isPart  bool             // more of the study is awaited
 	reached bool             // the destination answered
+	isKept  bool             // it answered that it keeps an earlier copy
 
 	mu sync.Mutex
 
@@ -74,8 +75,19 @@ func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
 func (t *transfer) run(ctx context.Context) (err error) {
 	item := itemOf(t.began)
 	study, missing, err := t.plan(ctx)
-	if err != nil || len(missing) == 0 {
+	if err != nil || len(missing) == 0 && !t.isPart && !t.began.Corrected {
 		return err
+	}
+	why, err := t.objection(ctx)
+	if err != nil {
+		return queue.Fail(queue.Refused, err)
+	}
+	if why != "" && len(missing) > 0 {
+		return cmp.Or(t.checkCopy(ctx, why, nil), queue.Fail(queue.Skipped, errors.New(why)))
+	} else if why != "" && t.isPart {
+		return queue.Fail(queue.Skipped, errors.New(why))
+	} else if len(missing) == 0 {
+		return t.checkCopy(ctx, "", nil)
 	}
 	if err := t.granted(ctx); err != nil {
 		return err
@@ -102,7 +114,46 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	if t.reached = err == nil || errors.Is(err, ErrRefused); err != nil {
 		return err
 	}
-	return t.verdict()
+	if err := t.verdict(); err != nil {
+		return err
+	}
+	return t.checkCopy(ctx, "", missing)
+}
+
+// objection says why the entry's route no longer lets the study leave, or returns "". The routes of
+// a restored ring are off, so the release of its entries stands in for them.
+func (t *transfer) objection(ctx context.Context) (string, error) {
+	e := &t.began
+	if e.Route == "" || t.cfg.Objection == nil || e.Restored && !queue.IsRest(e.Error) {
+		return "", nil
+	}
+	return t.cfg.Objection(ctx, itemOf(*e), e.Sent > 0 || e.Corrected)
+}
+
+// checkCopy returns a failure if the destination has not followed a correction. The instances that
+// this attempt has sent then count as missing, so the next attempt sends them again.
+func (t *transfer) checkCopy(ctx context.Context, withheld string, sent []*retrieve.Instance) error {
+	if !t.began.Corrected || t.cfg.Copies == nil {
+		return nil
+	}
+	c := exchange.Copy{Entry: t.began, Instances: t.all, HasSent: len(sent) > 0, IsKept: t.isKept, Withheld: withheld}
+	web, err := t.cfg.Web.Open(t.cfg.Catalog, t.began.To)
+	if web != nil {
+		defer web.Close()
+		c.Web = web
+	}
+	if err == nil {
+		err = t.cfg.Copies.CheckCopy(ctx, c)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, in := range sent {
+		if i := t.position[in.SOPInstanceUID]; err != nil && t.marked(i) {
+			t.marks[i/8] &^= 1 << (i % 8)
+			t.sent--
+		}
+	}
+	return err
 }
 
 // plan lists the study, and returns the instances that earlier attempts have not sent.
@@ -215,6 +266,7 @@ func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err err
 		return err
 	}
 	shipment := exchange.Shipment{To: item.To, Instances: list, Prepare: t.prepare, Done: t.done, Duplicate: t.duplicate, IsDeidentified: t.project != nil}
+	shipment.Kept = func() { t.isKept = true }
 	if web != nil {
 		defer web.Close()
 		err = t.stow(ctx, web, shipment)

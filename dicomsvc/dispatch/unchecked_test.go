@@ -13,6 +13,7 @@ func TestARouteCountsUncheckedImagesOverItsAttempts(t *testing.T) {
 		w.store("CT", study, 3, 3, dicom.BurnedInAnnotation, "NO")
 		w.store("CT", study, 4, 4, dicom.SeriesDescription, "Dose Report")
 		w.register("AE")
+		w.post("routes", `{"name":"ai","when":"true","to":"AE","profile":"basic"}`)
 		for late := range 2 {
 			w.store("CT", study, 5+late, 5+late)
 			e := w.await(w.add(dispatch.Item{Study: study, To: "AE", Profile: "basic", Route: "ai", Change: uint64(1 + late)}), is(dispatch.Sent))

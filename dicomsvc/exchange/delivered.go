@@ -29,6 +29,9 @@ type delivered struct {
 	Committed bool `json:"committed,omitempty"`
 	// Parts are those of studyParts, one after the other.
 	Parts []byte `json:"parts"`
+	// Hidden stands for the instances that were rejected at the last attempt, one after the other. A
+	// note that has some does not expire, and may have nothing else. It needs edition 8.
+	Hidden []byte `json:"hidden,omitempty"`
 }
 
 // part stands for an instance as it leaves, with its corrections, or for all that there are of a series.
@@ -123,7 +126,7 @@ func decodeDelivered(value []byte, committed bool) (has delivered, err error) {
 		return has, fmt.Errorf("%w: record of the instances delivered to an AE: %w", status.ErrCorrupt, err)
 	}
 	if committed && !has.Committed {
-		return delivered{}, nil
+		return delivered{Hidden: has.Hidden}, nil
 	}
 	return has, nil
 }
@@ -180,6 +183,44 @@ func (s *Deliverer) forgetOutdated(ctx context.Context, d *Delivery, all []*retr
 	})
 }
 
+func partOfUID(uid string) part {
+	sum := sha256.Sum256([]byte(uid))
+	return part(sum[:])
+}
+
+// noteHidden notes the rejected instances of a study, so that the AE gets them if they are restored.
+func (s *Deliverer) noteHidden(ctx context.Context, d *Delivery) error {
+	if !s.queue.FollowsChanges() {
+		return nil
+	}
+	var parts []part
+	for l, err := range s.cfg.Catalog.Versions(ctx, d.Study, "") {
+		if err != nil && !status.IsNotFound(err) {
+			return err
+		} else if l.Rejected != 0 && len(parts) < deliveredHiddenMax {
+			parts = append(parts, partOfUID(l.Instance.SOPInstanceUID))
+		}
+	}
+	return s.updateSetting(ctx, deliveredSetting(d).Name(), func(was []byte) ([]byte, error) {
+		has, err := decodeDelivered(was, false)
+		if err != nil || bytes.Equal(has.Hidden, joined(parts)) {
+			return nil, catalog.ErrUnchanged // deliver reports a damaged note
+		}
+		has.Hidden = joined(parts)
+		return json.Marshal(has)
+	})
+}
+
+// isRestored reports whether a study shows an instance that a note calls hidden.
+func (s *Deliverer) isRestored(ctx context.Context, d *Delivery, has delivered) (bool, error) {
+	if len(has.Hidden) == 0 {
+		return false, nil
+	}
+	hidden := separated(has.Hidden)
+	shown, err := s.shown(ctx, d.Study)
+	return slices.ContainsFunc(shown, func(in *retrieve.Instance) bool { return hidden[partOfUID(in.Located().Instance.SOPInstanceUID)] }), err
+}
+
 // noteCommitted notes what an AE says that it took charge of, as far as it was sent that.
 func (s *Deliverer) noteCommitted(ctx context.Context, d *Delivery, said []dimse.Reference) error {
 	_, list, err := s.deliverable(ctx, d)
@@ -210,6 +251,10 @@ var _ = record.Register(record.Plain(record.Kind[record.Row]{
 	},
 	Envelope: func(_ record.Source, r record.Row) (record.Envelope, error) {
 		has, _ := decodeDelivered(r.Body, false) // a damaged note expires at once
-		return record.Envelope{Studies: []string{path.Base(r.Key)}, Expires: has.At.Add(deliveredKept)}, nil
+		e := record.Envelope{Studies: []string{path.Base(r.Key)}}
+		if len(has.Hidden) == 0 {
+			e.Expires = has.At.Add(deliveredKept)
+		}
+		return e, nil
 	},
 }))

@@ -175,6 +175,9 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 		return s.endDelivery(ctx, d)
 	}
 	committed := ae.Notices&catalog.NoticeCommitment != 0
+	if err := s.noteHidden(ctx, d); err != nil { // first, so that no restoration falls between the two
+		return refusedBy(err)
+	}
 	shown, all, err := s.deliverable(ctx, d)
 	if err != nil {
 		return queue.Fail(queue.Refused, err) // which says nothing about the AE
@@ -191,6 +194,11 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 			return queue.Fail(queue.Gone, errors.New("the study is gone"))
 		}
 		return queue.Fail(queue.Skipped, errors.New("all instances of the study came from this AE or lie outside its view"))
+	}
+	if !o.wasNoted && d.attempt != nil && d.attempt.Entry.OnlyCorrected {
+		if o.isHeld, err = s.checkOwed(ctx, d, shown); err != nil {
+			return err
+		}
 	}
 	has, err := s.delivered(d, committed)
 	if err != nil {
@@ -240,11 +248,10 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 // to the AE that it came from, even after a correction, so two rings cannot loop.
 func (s *Deliverer) deliverable(ctx context.Context, d *Delivery) (shown, list []*retrieve.Instance, err error) {
 	view := s.cfg.Finder.Reach(catalog.Principal{Kind: catalog.PrincipalAE, Name: d.AE}, access.Retrieve)
-	for in, err := range s.cfg.Queries.Instances(access.Undisclosed(ctx), catalog.Principal{Kind: catalog.PrincipalSystem}, query.Selection{StudyInstanceUIDs: []string{d.Study}}) {
-		if err != nil {
-			return nil, nil, err
-		}
-		shown = append(shown, in)
+	if shown, err = s.shown(ctx, d.Study); err != nil {
+		return nil, nil, err
+	}
+	for _, in := range shown {
 		if covered, err := view.CoversInstance(ctx, in); err != nil {
 			return nil, nil, err
 		} else if covered && in.Located().Instance.CallingAE != d.AE {
@@ -252,6 +259,16 @@ func (s *Deliverer) deliverable(ctx context.Context, d *Delivery) (shown, list [
 		}
 	}
 	return shown, list, nil
+}
+
+func (s *Deliverer) shown(ctx context.Context, study string) (list []*retrieve.Instance, err error) {
+	for in, err := range s.cfg.Queries.Instances(access.Undisclosed(ctx), catalog.Principal{Kind: catalog.PrincipalSystem}, query.Selection{StudyInstanceUIDs: []string{study}}) {
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, in)
+	}
+	return list, nil
 }
 
 // askCommitment asks an AE to take charge of what it was sent (PS3.4 §J.3.2). What is asked is written down first: the report may come to any node, and before the

@@ -26,6 +26,10 @@ const (
 	deliveredKept     = 7 * 24 * time.Hour
 	// unfinishedPartsMax replaces deliveredPartsMax while the rest of a study is awaited, some 43 KB.
 	unfinishedPartsMax = 4000
+	// deliveredHiddenMax bounds the rejected instances that a note names, some 16 KB.
+	deliveredHiddenMax = 1500
+	// startSlack is how long before a subscription a study may have arrived that was stable only after it.
+	startSlack = time.Hour
 	// commitmentStay is how long the association of a request stays for the report, and commitmentStayLook how often it is asked whether that came elsewhere.
 	commitmentStay     = 3 * time.Second
 	commitmentStayLook = 250 * time.Millisecond

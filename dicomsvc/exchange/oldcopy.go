@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -44,6 +46,34 @@ type outcome struct {
 	wasNoted bool
 	// hasSent is set if this attempt has sent instances, and isKept if that ended with ErrKept.
 	hasSent, isKept bool
+	// isHeld is set if the AE is known to have had the study before this attempt.
+	isHeld bool
+	// withheld and web are those of a Copy.
+	withheld string
+	web      remote.Finder
+}
+
+// A Copy is what a route knows of a receiver's copy of a study, after a correction.
+type Copy struct {
+	Entry queue.Entry
+	// Instances are those that the route selects.
+	Instances []*retrieve.Instance
+	// HasSent is set if this attempt has sent instances, and IsKept if an answer was 0111 or B000.
+	HasSent, IsKept bool
+	// Withheld says why the corrected instances are not sent, if that is so.
+	Withheld string
+	// Web is the receiver, if that is a DICOMweb server.
+	Web remote.Finder
+}
+
+// CheckCopy returns a failure if the receiver of a route has an outdated copy of the study.
+func (s *Deliverer) CheckCopy(ctx context.Context, c Copy) error {
+	shown, err := s.shown(ctx, c.Entry.Study)
+	if err != nil {
+		return refusedBy(err)
+	}
+	d := &Delivery{AE: c.Entry.To, Study: c.Entry.Study, attempt: &queue.Attempt{Entry: c.Entry}}
+	return s.checkCopy(ctx, d, outcome{shown: shown, all: c.Instances, hasSent: c.HasSent, isKept: c.IsKept, isHeld: true, withheld: c.Withheld, web: c.Web})
 }
 
 // checkCopy returns a failure if the AE has an outdated copy of the study.
@@ -60,14 +90,15 @@ func (s *Deliverer) checkCopy(ctx context.Context, d *Delivery, o outcome) error
 
 func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (why string, err error) {
 	isOrigin := func(in *retrieve.Instance) bool { return in.Located().Instance.CallingAE == d.AE }
-	mayHave := o.wasNoted || d.attempt.Entry.Turn > 1 || slices.ContainsFunc(o.shown, func(in *retrieve.Instance) bool {
+	e := &d.attempt.Entry
+	// Without a new correction, the AE has followed the earlier ones, or a curator has dealt with them.
+	isDue := e.Corrected || !s.queue.FollowsChanges() || queue.IsOldCopy(e.Error)
+	mayHave := o.isHeld || o.wasNoted || e.Round > 1 && e.Turn > 1 || !s.isRecent(ctx, d.Study)
+	cameOtherwise := !o.wasNoted && slices.ContainsFunc(o.shown, func(in *retrieve.Instance) bool {
 		return isOrigin(in) || in.Located().Instance.StudyInstanceUID != d.Study // it may have gone with its former study
 	})
-	if !mayHave {
-		study, err := s.cfg.Catalog.Study(ctx, d.Study)
-		if err != nil || s.cfg.Now().Sub(study.First) < deliveredKept { // else its note has expired
-			return "", nil // deliver reports a study that cannot be read
-		}
+	if (!isDue || !mayHave) && !cameOtherwise {
+		return "", nil
 	}
 	isCorrected, isReplaced, err := s.revisions(ctx, d.Study, o.shown)
 	if !isCorrected && (!isReplaced || len(o.all) == 0) || err != nil { // the AE may have sent the later version
@@ -81,8 +112,12 @@ func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (wh
 		return why, nil
 	case ctx.Err() != nil, errors.Is(err, errNoAnswer) && !o.hasSent:
 		return "", err
+	case o.web == nil && !errors.Is(err, errRuled) && !remote.IsRefusal(err) && !errors.Is(err, remote.ErrPart):
+		return "", queue.Unchecked(e.Error)
 	case o.isKept:
 		return ErrKept.Error(), nil
+	case o.withheld != "":
+		return o.withheld + ", so it is not sent again", nil
 	case slices.ContainsFunc(o.shown, func(in *retrieve.Instance) bool { return isOrigin(in) && in.Whose().Refiled }):
 		return "it sent the study under another patient, and nothing is sent back to it", nil
 	case o.wasNoted && len(o.all) == 0 && slices.ContainsFunc(o.shown, func(in *retrieve.Instance) bool { return !isOrigin(in) }):
@@ -113,31 +148,46 @@ func (s *Deliverer) revisions(ctx context.Context, study string, shown []*retrie
 	return isCorrected || slices.ContainsFunc(shown, func(in *retrieve.Instance) bool { return in.Revision() != in.Digest }), isReplaced, err
 }
 
-var errNoAnswer = errors.New("the AE cannot be asked for its copy of a corrected study")
+var (
+	errNoAnswer = errors.New("the AE cannot be asked for its copy of a corrected study")
+	errRuled    = errors.New("a rule gives the AE other values than the ring has")
+)
+
+func (s *Deliverer) findConn(ae string) *remote.Conn {
+	return remote.NewConn(func(ctx context.Context) (*dimse.Client, error) {
+		return s.cfg.Call(ctx, notify.Call{Title: ae, Contexts: []dul.ProposedContext{
+			{ID: 1, AbstractSyntax: dimse.StudyRootFind, TransferSyntaxes: plainSyntaxes},
+			{ID: 3, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: plainSyntaxes}, // so that it need not reject the association
+		}})
+	}, dimse.StudyRootFind)
+}
 
 // ask compares the AE's copy of a study with the ring's. It returns the first difference, without
 // values. After an error nothing is known.
 func (s *Deliverer) ask(ctx context.Context, d *Delivery, o outcome) (why string, err error) {
 	if len(o.shown) > 0 {
 		if ruled, err := query.RulerOf(s.cfg.Queries, d.AE).For(ctx, o.shown[0]); err != nil || ruled != o.shown[0] {
-			return "", cmp.Or(err, errors.New("a rule gives the AE other values than the ring has"))
+			return "", errRuled
 		}
 	}
-	conn := remote.NewConn(func(ctx context.Context) (*dimse.Client, error) {
-		return s.cfg.Call(ctx, notify.Call{Title: d.AE, Contexts: []dul.ProposedContext{
-			{ID: 1, AbstractSyntax: dimse.StudyRootFind, TransferSyntaxes: plainSyntaxes},
-			{ID: 3, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: plainSyntaxes}, // so that it need not reject the association
-		}})
-	}, dimse.StudyRootFind)
-	defer conn.Close(ctx)
-	if _, err := conn.Client(ctx); errors.As(err, new(*dul.Rejection)) {
+	changed, err := s.changedTags(ctx, d.Study, o.shown)
+	if err != nil {
 		return "", err
-	} else if err != nil {
-		return "", fmt.Errorf("%w: %w", errNoAnswer, err)
+	}
+	finder := o.web
+	if finder == nil {
+		conn := s.findConn(d.AE)
+		defer conn.Close(ctx)
+		if _, err := conn.Client(ctx); remote.IsRefusal(err) {
+			return "", err
+		} else if err != nil {
+			return "", fmt.Errorf("%w: %w", errNoAnswer, err)
+		}
+		finder = conn
 	}
 	found := map[string]bool{}
 	for _, level := range []catalog.Level{catalog.LevelStudy, catalog.LevelSeries} {
-		if why, err = s.askLevel(ctx, conn, d, level, found); why != "" || err != nil {
+		if why, err = s.askLevel(ctx, finder, d, level, changed, found); why != "" || err != nil {
 			return why, err
 		}
 	}
@@ -149,7 +199,7 @@ func (s *Deliverer) ask(ctx context.Context, d *Delivery, o outcome) (why string
 }
 
 // askLevel compares the AE's matches of one level with the ring's, and adds their UIDs to found.
-func (s *Deliverer) askLevel(ctx context.Context, conn *remote.Conn, d *Delivery, level catalog.Level, found map[string]bool) (why string, err error) {
+func (s *Deliverer) askLevel(ctx context.Context, conn remote.Finder, d *Delivery, level catalog.Level, changed []dicom.Tag, found map[string]bool) (why string, err error) {
 	name, unique, values := "STUDY", dicom.StudyInstanceUID, studyValues
 	if level == catalog.LevelSeries {
 		name, unique, values = "SERIES", dicom.SeriesInstanceUID, seriesValues
@@ -159,6 +209,7 @@ func (s *Deliverer) askLevel(ctx context.Context, conn *remote.Conn, d *Delivery
 		keys.SetStrings(tag)
 	}
 	keys.SetStrings(dicom.StudyInstanceUID, d.Study)
+	values = slices.DeleteFunc(slices.Clone(values), func(tag dicom.Tag) bool { return !slices.Contains(changed, tag) })
 	for theirs, err := range conn.Find(ctx, keys) {
 		if err != nil {
 			return "", err
@@ -197,7 +248,7 @@ func (s *Deliverer) compare(ctx context.Context, d *Delivery, q *catalog.Query, 
 		}
 		for _, tag := range values {
 			isStated := plain(theirs, tag) != "" || theirs.Get(tag) != nil && slices.Contains(studyValues[:3], tag)
-			if isStated && plain(theirs, tag) != plain(ours.Attributes, tag) {
+			if isStated && !isSameValue(tag, plain(theirs, tag), plain(ours.Attributes, tag)) {
 				return "C-FIND shows another " + tag.Keyword(), nil
 			}
 		}
@@ -205,3 +256,60 @@ func (s *Deliverer) compare(ctx context.Context, d *Delivery, q *catalog.Query, 
 	}
 	return why, nil
 }
+
+// changedTags returns the attributes that may have changed since a study arrived. In any other, a
+// difference is the AE's own doing: many archives take values from their own information systems.
+func (s *Deliverer) changedTags(ctx context.Context, uid string, shown []*retrieve.Instance) (tags []dicom.Tag, _ error) {
+	all := slices.Concat(studyValues, seriesValues)
+	isMoved := func(in *retrieve.Instance) bool { return in.Located().Instance.StudyInstanceUID != uid }
+	study, err := s.cfg.Catalog.Study(ctx, uid)
+	if status.IsNotFound(err) || err == nil && (study.Versions != study.Instances || slices.ContainsFunc(shown, isMoved)) {
+		return all, nil
+	} else if err != nil {
+		return nil, err
+	}
+	made, err := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, study.PatientKey, uid)
+	for _, c := range made {
+		switch c.Kind {
+		case catalog.CorrectPatient, catalog.CorrectStudy, catalog.CorrectSeries:
+			for _, b := range [][]byte{c.PatientAttributes, c.Attributes} {
+				set, err := dicom.Decode(b, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+				if err != nil {
+					return nil, err
+				}
+				for _, el := range set.Elements {
+					tags = append(tags, el.Tag)
+				}
+			}
+		case catalog.MergePatient, catalog.MoveStudy:
+			tags = append(tags, dicom.PatientID, dicom.PatientName, dicom.PatientBirthDate, dicom.PatientSex)
+		default:
+			return all, nil
+		}
+	}
+	if len(made) == 0 { // an answer about one image names no study
+		return all, err
+	}
+	return tags, err
+}
+
+// isSameValue allows for the notations of archives: in dates, in names, and for letters that an
+// archive's character set lacks. Both values are in upper case.
+func isSameValue(tag dicom.Tag, theirs, ours string) bool {
+	switch dicom.VROf(tag) {
+	case dicom.DA:
+		theirs, ours = dateMarks.Replace(theirs), dateMarks.Replace(ours)
+	case dicom.PN:
+		theirs, ours = nameMarks.ReplaceAllString(theirs, " "), nameMarks.ReplaceAllString(ours, " ")
+	}
+	if strings.ContainsAny(theirs, "?\uFFFD") {
+		theirs, ours = lostLetters.ReplaceAllString(theirs, "?"), lostLetters.ReplaceAllString(ours, "?")
+	}
+	return theirs == ours
+}
+
+var (
+	dateMarks   = strings.NewReplacer(".", "", "-", "")
+	nameMarks   = regexp.MustCompile(`[\^, ]+`)
+	lostLetters = regexp.MustCompile(`[?[:^ascii:]]+`)
+)

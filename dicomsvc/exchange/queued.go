@@ -19,35 +19,59 @@ import (
 
 // This file connects deliveries to the outgoing queue.
 
-// collect queues the studies that have become stable or were corrected.
+// collect queues the studies that have become stable, or were corrected or restored.
 func (s *Deliverer) collect(ctx context.Context) {
 	s.cfg.Tasks.Collect(ctx, &notify.Subscription{
 		Feed: notify.Feed{Notices: catalog.NoticeStudies, Task: "studies"},
-		Kind: queue.Forward, Events: s.cfg.Tasks.StudyEvents(catalog.ChangeStable, catalog.ChangeCorrected), Send: s.owe, Wanted: s.wants,
+		Kind: queue.Forward, Events: s.cfg.Tasks.StudyEvents(catalog.ChangeStable, catalog.ChangeCorrected, catalog.ChangeRejected),
+		Send: s.owe, Wanted: s.wants, Begin: s.noteStart,
 	})
 }
 
 // wants reports whether an AE's view covers a study, or whether the AE is known to have a copy.
 func (s *Deliverer) wants(ctx context.Context, ae string, e notify.Event) (bool, error) {
-	if e.Kind == catalog.ChangeCorrected {
-		if arriving, err := catalog.IsRestless(ctx, s.cfg.Catalog.Reader, e.Study); arriving || err != nil {
+	d := &Delivery{AE: ae, Study: e.Study}
+	has, _ := s.delivered(d, false) // forward reports a damaged note
+	switch e.Kind {
+	case catalog.ChangeRejected:
+		return s.isRestored(ctx, d, has)
+	case catalog.ChangeCorrected:
+		if isEarly, err := s.isStillArriving(ctx, d); isEarly || err != nil {
 			return false, err // it is queued when it is stable
 		}
-	}
-	if has, err := s.delivered(&Delivery{AE: ae, Study: e.Study}, false); !has.At.IsZero() && err == nil {
-		return true, nil // forward reports a damaged note
-	}
-	if e.Kind == catalog.ChangeCorrected {
-		if isSame, err := s.isOnlyRedescribed(ctx, ae, e.Study); isSame || err != nil {
+		if isSame, err := s.IsOnlyRedescribed(ctx, e.Study); isSame && has.At.IsZero() || err != nil {
 			return false, err
 		}
 	}
-	return s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, e.Study)
+	if !has.At.IsZero() {
+		return true, nil
+	}
+	covered, err := s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, e.Study)
+	if !covered && err == nil && e.Kind == catalog.ChangeStable { // the view may cover only rejected images
+		err = s.noteHidden(ctx, d)
+	}
+	return covered, err
 }
 
-// isOnlyRedescribed reports whether the feed calls a study corrected only because it has lost the
+// isStillArriving reports whether a new study has not been stable yet, and so has not left for an AE.
+func (s *Deliverer) isStillArriving(ctx context.Context, d *Delivery) (bool, error) {
+	if is, err := catalog.IsRestless(ctx, s.cfg.Catalog.Reader, d.Study); !is || err != nil || !s.queue.FollowsChanges() {
+		return is, err
+	}
+	e, err := s.queue.Like(ctx, queue.Entry{Lane: queue.Lane{Kind: queue.Forward, To: d.AE}, Study: d.Study})
+	return e.State == "" && s.isRecent(ctx, d.Study), err
+}
+
+// isRecent reports whether the note of a study's delivery would still be there. deliver reports a
+// study that cannot be read.
+func (s *Deliverer) isRecent(ctx context.Context, uid string) bool {
+	study, err := s.cfg.Catalog.Study(ctx, uid)
+	return err != nil || s.cfg.Now().Sub(study.First) < deliveredKept
+}
+
+// IsOnlyRedescribed reports whether the feed calls a study corrected only because it has lost the
 // values of a rejected object. That changes no instance, and an upgrade does it to old studies.
-func (s *Deliverer) isOnlyRedescribed(ctx context.Context, ae, uid string) (bool, error) {
+func (s *Deliverer) IsOnlyRedescribed(ctx context.Context, uid string) (bool, error) {
 	study, err := s.cfg.Catalog.Study(ctx, uid)
 	if status.IsNotFound(err) {
 		return false, nil
@@ -56,7 +80,7 @@ func (s *Deliverer) isOnlyRedescribed(ctx context.Context, ae, uid string) (bool
 	}
 	made, err1 := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, study.PatientKey, uid)
 	_, isReplaced, err2 := s.revisions(ctx, uid, nil)
-	shown, _, err3 := s.deliverable(ctx, &Delivery{AE: ae, Study: uid})
+	shown, err3 := s.shown(ctx, uid)
 	isAnswered := slices.ContainsFunc(shown, func(in *retrieve.Instance) bool { // an answer about one image names no study
 		return in.Revision() != in.Digest || in.Whose().Stray
 	})

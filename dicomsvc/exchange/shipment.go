@@ -25,6 +25,8 @@ type Shipment struct {
 	// Duplicate, if not nil, is called before Done for an instance that counts as sent because the
 	// destination has it already.
 	Duplicate func()
+	// Kept, if not nil, is called if the destination has answered some instance with 0111 or B000.
+	Kept func()
 	// IsDeidentified is set if Prepare removes the patient. The instances then keep their IDs until then.
 	IsDeidentified bool
 }

@@ -46,6 +46,8 @@ type Subscription struct {
 	Events Events
 	// Wanted reports whether an AE gets an event. nil: it gets all.
 	Wanted func(ctx context.Context, ae string, e Event) (bool, error)
+	// Begin, if not nil, runs before each look at the feed. isNew is set until the AE has a cursor.
+	Begin func(ctx context.Context, ae string, isNew bool) error
 	// Send notifies an AE. It passes the AE's response to Judge.
 	Send func(ctx context.Context, client *dimse.Client, ae string, e Event) error
 }
@@ -113,6 +115,11 @@ func (r *Runner) Collect(ctx context.Context, s *Subscription) {
 func (r *Runner) collect(ctx context.Context, s *Subscription, f *Feed, ae string) error {
 	for caughtUp := false; ; {
 		cursor, err := r.cfg.Catalog.Errand(ctx, s.taskOf(ae))
+		if err == nil && s.Begin != nil {
+			if err := s.Begin(ctx, ae, cursor.Turn == 0); err != nil {
+				return err
+			}
+		}
 		if err != nil || cursor.Turn == 0 {
 			return r.tell(ctx, f, s.taskOf(ae), ae) // which starts the cursor at the end of the feed
 		}
@@ -161,6 +168,7 @@ func (r *Runner) enqueue(ctx context.Context, s *Subscription, ae string, events
 		} else if !wanted {
 			continue
 		}
+		entry.Corrected = e.Kind == catalog.ChangeCorrected && r.queue.FollowsChanges()
 		entry.Data, _ = json.Marshal(e) // text and bytes cannot fail
 		entries = append(entries, entry)
 	}

@@ -28,6 +28,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/dul"
 )
 
 // A Finder sends one C-FIND and yields its answers. It yields a *dimse.StatusError for a final
@@ -213,7 +214,8 @@ func (c *Conn) Client(ctx context.Context) (client *dimse.Client, err error) {
 	return c.client, err
 }
 
-var errPart = errors.New("it says that it has only a part of the study")
+// ErrPart ends an answer about a study of which the archive has only a part.
+var ErrPart = errors.New("it says that it has only a part of the study")
 
 // Find implements Finder.
 func (c *Conn) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
@@ -231,7 +233,7 @@ func (c *Conn) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.D
 		for match, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: c.class, Identifier: keys}) {
 			if warning := statusOf(err); warning != nil && warning.Status == dimse.StatusCoerced {
 				if level == "SERIES" || level == "IMAGE" { // narrower queries would not find the rest
-					yield(nil, errPart)
+					yield(nil, ErrPart)
 				}
 				break
 			}
@@ -259,4 +261,16 @@ func statusOf(err error) *dimse.StatusError {
 	var status *dimse.StatusError
 	errors.As(err, &status)
 	return status
+}
+
+// IsRefusal reports whether an error of Find means that the archive answers no such query from this
+// caller. After any other error, a later query may succeed.
+func IsRefusal(err error) bool {
+	if s := statusOf(err); s != nil {
+		switch s.Status {
+		case dimse.StatusNotAuthorized, dimse.StatusClassNotSupported, dimse.StatusUnrecognized, dimse.StatusMismatch:
+			return true
+		}
+	}
+	return errors.Is(err, dul.ErrContext) || errors.As(err, new(*dul.Rejection))
 }

@@ -168,7 +168,7 @@ func (d *Devices) leaving(ctx context.Context, rules []*deviceRule, title string
 func (d *Devices) Select(ctx context.Context, route string, all []*retrieve.Instance) ([]*retrieve.Instance, error) {
 	rule, err := d.routes.rule(route)
 	if status.IsNotFound(err) || err == nil && rule.Only == "" {
-		return all, nil // a subscription has no rule, and the entries of a removed one are cancelled
+		return all, nil // Objection stops the entries of a removed rule
 	} else if err != nil {
 		return nil, err
 	}

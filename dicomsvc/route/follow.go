@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -18,9 +19,10 @@ import (
 // Run applies the rules to the studies that become stable, until ctx ends. One node of the ring
 // does the work at a time.
 func (s *Service) Run(ctx context.Context) {
-	const name, reading, correcting = "apply routes", "read the rules", "the rules for devices"
+	const name, reading, correcting, following = "apply routes", "read the rules", "the rules for devices", "follow corrections"
 	jobs, followers := s.cfg.Ring.Jobs(), map[string]*follower{}
 	var failingSince time.Time // of the rules for devices
+	receivers := &receivers{Service: s}
 	correct := func(ctx context.Context) error {
 		err := s.devices.follow(ctx)
 		if err == nil {
@@ -39,6 +41,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		rules, err := s.rules(ctx)
 		jobs.Report(ctx, job.Part(name, reading), err) // a backoff would delay the readable rules
+		jobs.Try(ctx, job.Part(name, following), func() error { return receivers.follow(ctx, rules) })
 		before, studies := followers, map[uint64]*study{}
 		followers = map[string]*follower{}
 		for _, r := range rules {
@@ -51,7 +54,7 @@ func (s *Service) Run(ctx context.Context) {
 			followers[r.Name] = f
 			jobs.Try(ctx, job.Part(name, r.Name), func() error { return f.tick(ctx, studies) })
 		}
-		jobs.KeepParts(name, slices.AppendSeq([]string{reading, correcting}, maps.Keys(followers)))
+		jobs.KeepParts(name, slices.AppendSeq([]string{reading, correcting, following}, maps.Keys(followers)))
 		return nil
 	}
 	s.cfg.Ring.Run(ctx, append(s.cfg.Ring.Records().Upkeep(), job.Job{Name: name, Owner: job.OneNode("routes"), Every: tick, Step: step})...)
@@ -97,10 +100,15 @@ func (f *follower) advance(ctx context.Context, studies map[uint64]*study) (more
 func (f *follower) apply(ctx context.Context, cursor record, changes []catalog.ChangeEntry, studies map[uint64]*study) error {
 	upTo := changes[len(changes)-1].Number
 	var p plan
+	isDecided := map[string]bool{} // a plan can change a study's records only once
 	for _, c := range changes {
-		if c.Kind != catalog.ChangeStable {
+		isDecided[c.StudyInstanceUID] = isDecided[c.StudyInstanceUID] || c.Kind == catalog.ChangeStable
+	}
+	for _, c := range changes {
+		if c.Kind != catalog.ChangeStable && (c.Kind != catalog.ChangeRejected || isDecided[c.StudyInstanceUID]) {
 			continue
 		}
+		isDecided[c.StudyInstanceUID] = true
 		if err := f.decide(ctx, &p, cursor, c, studies); err != nil {
 			return err
 		}
@@ -118,7 +126,7 @@ type plan struct {
 	faults   int
 }
 
-// decide evaluates the rule for a study that became stable.
+// decide evaluates the rule for a study that became stable, or whose images may have been restored.
 func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog.ChangeEntry, studies map[uint64]*study) (err error) {
 	uid := c.StudyInstanceUID
 	st, cached := studies[c.Number]
@@ -130,6 +138,11 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 	}
 	if st == nil {
 		return nil
+	}
+	if c.Kind == catalog.ChangeRejected {
+		if is, err := f.isRestored(ctx, st, c); !is || err != nil {
+			return err
+		}
 	}
 	fault, err := f.get(ctx, shelfFault, f.name, uid)
 	if err != nil {
@@ -157,9 +170,30 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 	}
 	if now, isNew := st.news(rule.Rule, mark, cursor.At, c.At); isNew {
 		mark.At, mark.Content = c.At, now.String()
+		if f.cfg.Catalog.Reached(catalog.EditionRedescribe) {
+			if mark.Instances = st.all().count; rule.Profile == "" {
+				mark.To = cmp.Or(rule.To, mark.To)
+			}
+		}
 		p.selected, p.records = append(p.selected, c), append(p.records, table.Put(mark))
 	}
 	return nil
+}
+
+// isRestored reports whether a stable study shows images that were rejected when the rule last saw it.
+func (f *follower) isRestored(ctx context.Context, st *study, c catalog.ChangeEntry) (bool, error) {
+	isArriving, err1 := catalog.IsRestless(ctx, f.cfg.Catalog.Reader, c.StudyInstanceUID)
+	mark, err2 := f.get(ctx, shelfMark, f.name, c.StudyInstanceUID)
+	rule, err3 := f.rule(f.name)
+	if err := cmp.Or(err1, err2, err3); err != nil || isArriving {
+		return false, err
+	}
+	shown := st.all()
+	if mark.base != 0 {
+		return mark.Instances > 0 && shown.count > mark.Instances, nil
+	}
+	// The rule, as it is now, would have left a mark if it had seen these images.
+	return !shown.newest.Before(rule.Changed) && c.At.Sub(shown.newest) < marksKept, nil
 }
 
 // news returns the instances that count for a rule, and whether the rule has yet to act on them.

@@ -31,6 +31,11 @@ type record struct {
 	Study   string `json:"study,omitempty"`
 	Content string `json:"content,omitempty"` // of a mark: the hash of the instances' UIDs
 	Why     string `json:"why,omitempty"`     // of a fault
+	// To is the destination that got the study with its patient. Such a mark stays as long as its
+	// study, so that each correction finds the destination. It needs edition 8.
+	To string `json:"to,omitempty"`
+	// Instances counts what the study showed at the time of a mark. It needs edition 8.
+	Instances int64 `json:"instances,omitempty"`
 
 	shelf string
 	base  uint64 // the record's number in the catalog; 0 if it is not stored
@@ -59,6 +64,9 @@ var table = rec.Register(rec.Kind[record]{
 	Envelope: func(_ rec.Source, r record) (e rec.Envelope, _ error) {
 		if r.shelf != shelfCursor {
 			e.Studies, e.Expires = []string{r.Study}, r.At.Add(marksKept)
+		}
+		if r.To != "" {
+			e.Expires = time.Time{}
 		}
 		return e, nil
 	},

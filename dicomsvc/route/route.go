@@ -14,7 +14,7 @@
 //	f RULE TIME  a fault: the condition could not be evaluated for a study
 //
 // A DeviceRule changes or refuses what one device sends or receives. These rules share the cursor ":",
-// and RULE is a colon and the name in their faults.
+// and RULE is a colon and the name in their faults. The cursor "!" follows the corrections of studies.
 package route
 
 import (
@@ -37,6 +37,9 @@ type Config struct {
 	Check func(context.Context, Rule) error
 	// Queue durably queues the studies that a rule selected. It may get the same change twice.
 	Queue func(context.Context, Rule, []catalog.ChangeEntry) error
+	// Follow durably queues a corrected study again for a rule that has sent it with its patient.
+	// The rule has only a name and a destination. Follow may get the same change twice.
+	Follow func(context.Context, Rule, catalog.ChangeEntry) error
 	// Cancel drops the studies that a removed rule has queued.
 	Cancel func(ctx context.Context, rule string) error
 	// IsResult reports whether an instance with this calling AE came back from a destination.

@@ -104,6 +104,9 @@ func (w *world) start() {
 			}
 			return nil
 		},
+		Follow: func(ctx context.Context, r Rule, c catalog.ChangeEntry) error {
+			return w.queue(ctx, r, []catalog.ChangeEntry{c})
+		},
 		Cancel:   func(_ context.Context, rule string) error { w.cancelled = append(w.cancelled, rule); return nil },
 		IsResult: func(sender string) bool { return sender == "RESULT" },
 		IsCopy:   func(_ context.Context, study string) (bool, error) { return study == "1.2.99", nil },
@@ -246,8 +249,12 @@ func TestResultsTriggerNothing(t *testing.T) {
 		time.Sleep(2 * marksKept)
 		w.start()
 		w.expect()
+		var kept []string
 		for r := range w.routes.records(w.Context(), shelfMark) {
-			w.Errorf("the mark %+v was kept", r)
+			kept = append(kept, r.Rule+" "+r.To)
+		}
+		if slices.Sort(kept); !slices.Equal(kept, []string{"ai AI", "reports RIS"}) { // corrections must find these
+			w.Errorf("the marks %q were kept", kept)
 		}
 		w.store(2, "SR", "RESULT")
 		w.expect()
@@ -495,5 +502,51 @@ func TestAnAnnotationTriggersNoRoute(t *testing.T) {
 		w.expect()
 		w.store(2, "SR", "CT1")
 		w.expect("reported 2")
+	})
+}
+
+func TestAMarkWithADestinationEndsWithItsStudy(t *testing.T) {
+	inWorld(t, func(w *world) {
+		golden, err := os.ReadFile("testdata/mark-edition8.json")
+		w.check(err)
+		mark, err := decodeRecord(catalog.WorkRecord{Key: shelfMark, Body: golden})
+		if got := string(table.Put(mark).Record().Body); err != nil || got != strings.TrimSpace(string(golden)) {
+			w.Errorf("got %s, %v, want %s", got, err, golden)
+		}
+		w.add("ai", "true")
+		w.store(1, "CT", "CT1")
+		w.expect("ai 1")
+		w.do(catalog.Delete{Removal: catalog.Removal{Study: "1.2.1"}, Why: "test", Shown: true})
+		w.expect()
+		for r := range w.routes.records(w.Context(), shelfMark) {
+			w.Errorf("the mark %+v was kept", r)
+		}
+	})
+}
+
+func TestARestoredImageIsRouted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.store(3, "CT", "CT1") // older than the rule
+		w.expect()
+		w.add("ai", "true")
+		w.stop()
+		w.store(1, "CT", "CT1")
+		w.store(1, "CT", "CT1")
+		w.store(2, "CT", "CT1")
+		hidden := []catalog.Removal{{Study: "1.2.1", Series: "1.2.1.2"}, {Study: "1.2.2"}, {Study: "1.2.3"}}
+		reject := func() {
+			for _, r := range hidden {
+				w.do(catalog.Reject{Removal: r, Reason: catalog.RejectedForQuality})
+			}
+		}
+		reject()
+		w.start()
+		w.expect("ai 1")
+		for _, r := range hidden {
+			w.do(catalog.Restore{Removal: r})
+		}
+		w.expect("ai 1", "ai 2")
+		reject()
+		w.expect()
 	})
 }

@@ -60,7 +60,11 @@ func (s *Server) Ship(ctx context.Context, shipment exchange.Shipment) error {
 		t.list = append(t.list, wanted{instance: in.SOPInstanceUID, class: in.SOPClassUID, syntax: in.TransferSyntaxUID})
 	}
 	t.counters.Remaining = len(t.list)
-	return s.sendTo(ctx, shipment.To, addresses, t)
+	err = s.sendTo(ctx, shipment.To, addresses, t)
+	if t.isKept.Load() && shipment.Kept != nil {
+		shipment.Kept()
+	}
+	return err
 }
 
 // prepare fills a parcel with what leaves for a shipment. A masked image cannot stay compressed, so

@@ -17,6 +17,7 @@ func (s *Services) openDispatch(cfg Config) {
 		Select: func(ctx context.Context, route string, all []*retrieve.Instance) ([]*retrieve.Instance, error) {
 			return s.DeviceRules.Select(ctx, route, all)
 		},
+		Objection: s.objection, Copies: a.Deliverer(),
 		Skip: func(in *retrieve.Instance) bool { return results.Is(in.Located().Instance.CallingAE) },
 		Now:  cfg.Env.Now, Log: cfg.Env.Log,
 	})

@@ -26,6 +26,9 @@ func (s *Services) openRoutes(cfg Config) {
 			_, err := s.Dispatch.Add(ctx, ring.AsSystem(), items...)
 			return err
 		},
+		Follow: func(ctx context.Context, r route.Rule, c catalog.ChangeEntry) error {
+			return s.Dispatch.Follow(ctx, itemOf(r, c))
+		},
 		Cancel:   s.Dispatch.CancelRoute,
 		IsResult: results.Is,
 		IsCopy: func(ctx context.Context, study string) (bool, error) {
@@ -53,4 +56,13 @@ func itemOf(r route.Rule, c catalog.ChangeEntry) dispatch.Item {
 		item.Kind, item.To = dispatch.KindWebhook, r.Webhook
 	}
 	return item
+}
+
+// objection implements dispatch.Config.Objection.
+func (s *Services) objection(ctx context.Context, item dispatch.Item, isBegun bool) (string, error) {
+	r := route.Rule{Name: item.Route, To: item.To, Profile: item.Profile}
+	if item.Kind == dispatch.KindWebhook {
+		r.To, r.Webhook = "", item.To
+	}
+	return s.Routes.Objection(ctx, r, item.Study, isBegun)
 }

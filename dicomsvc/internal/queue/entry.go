@@ -111,6 +111,10 @@ type Entry struct {
 	Refused time.Time `json:"refused,omitzero"`
 	// Again is set if the entry was queued again during the last attempt.
 	Again bool `json:"again,omitempty"`
+	// Corrected is set if a correction has queued the entry since it was last sent or cancelled, and
+	// OnlyCorrected if nothing else has. Both need edition 8.
+	Corrected     bool `json:"corrected,omitempty"`
+	OnlyCorrected bool `json:"only_corrected,omitempty"`
 	// Node is the node that began the last attempt of an ordered entry.
 	Node []byte `json:"node,omitempty"`
 	// Awaits lists the tokens of the answers that the destination still owes. Denied is the reason of

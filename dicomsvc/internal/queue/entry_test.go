@@ -110,3 +110,21 @@ func TestAChangeAheadOfTheClockWakesNoEntry(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEntryRemembersACorrectionUntilItEnds(t *testing.T) {
+	golden, err := os.ReadFile("testdata/record-edition8.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := decode(catalog.WorkRecord{Body: golden})
+	if again := entries.Put(e).Record(); err != nil || !bytes.Equal(again.Body, bytes.TrimSpace(golden)) {
+		t.Errorf("got %s (%v), want %s", again.Body, err, golden)
+	}
+	if e.nextRound(Entry{}, e.Queued); !e.Corrected || e.OnlyCorrected {
+		t.Errorf("after a late image: %+v", e)
+	}
+	e.end(Sent, e.Queued)
+	if e.nextRound(Entry{}, e.Queued); e.Corrected {
+		t.Errorf("after its end: %+v", e)
+	}
+}

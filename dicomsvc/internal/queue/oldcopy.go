@@ -9,6 +9,8 @@ import (
 const (
 	// oldCopy begins the error of an entry whose AE has not followed a change. Entries store it.
 	oldCopy = "the AE keeps its old copy of this corrected study: "
+	// unchecked is the error of an entry whose AE did not finish its answer about its copy.
+	unchecked = "the AE broke off the C-FIND that checks its copy; check the study there, then retry or cancel this entry"
 	// followWait is how long an AE may take to apply a change before a curator is asked.
 	followWait = 2 * time.Minute
 )
@@ -25,4 +27,20 @@ func OldCopy(previous, why string) error {
 		f.Verdict = Final
 	}
 	return f
+}
+
+// Unchecked returns the failure of an entry whose check broke off. The check is tried once more
+// after followWait, and then the entry fails.
+func Unchecked(previous string) error {
+	if previous == unchecked {
+		return Fail(Final, errors.New(unchecked))
+	}
+	return &Failure{Verdict: Refused, After: followWait, Err: errors.New(unchecked)}
+}
+
+// renewFollowWait gives the AE followWait again, because it is about to get something new.
+func (e *Entry) renewFollowWait() {
+	if IsOldCopy(e.Error) {
+		e.Error = ""
+	}
 }

@@ -50,6 +50,12 @@ func (q *Queue) now() time.Time { return q.Now().UTC() }
 // TakesAll reports whether the ring's edition allows the subscribed kinds in the queue.
 func (q *Queue) TakesAll() bool { return q.Catalog.Reached(catalog.EditionRecords) }
 
+// FollowsChanges reports whether the ring's edition allows the records by which copies follow a study.
+func (q *Queue) FollowsChanges() bool { return q.Catalog.Reached(catalog.EditionRedescribe) }
+
+// Like returns the entry that a request would queue again. Its State is empty if there is none.
+func (q *Queue) Like(ctx context.Context, asked Entry) (Entry, error) { return q.Get(ctx, asked.key()) }
+
 // Get returns an entry. Its State is empty if there is none.
 func (q *Queue) Get(ctx context.Context, id string) (Entry, error) {
 	if e, ok := q.Spool.get(id); ok {
@@ -165,6 +171,9 @@ func (e *Entry) nextRound(asked Entry, now time.Time) {
 	e.Change, e.Owner, e.Round, e.Restored = asked.Change, asked.Owner, e.Round+1, asked.Restored
 	e.Holder, e.Mandate = asked.Holder, asked.Mandate
 	e.Local = asked.Local
+	isOpen := e.Waits() || e.State == Failed
+	e.Corrected, e.OnlyCorrected = asked.Corrected || isOpen && e.Corrected, asked.Corrected && (!isOpen || e.OnlyCorrected)
+	e.renewFollowWait()
 	if asked.By != "" && e.AwaitsRest() { // the destination may have lost the part, so the user's send starts from nothing
 		e.Has, e.Marks, e.Queued = nil, nil, now
 	} else if !e.Waits() {

@@ -386,6 +386,7 @@ func (a *Attempt) finish(e *Entry, failure error) {
 	a.report(e, true)
 	e.Tries++
 	if e.settle(failure, a.q.now()); e.Round != a.Entry.Round { // it was queued again meanwhile
+		e.renewFollowWait()
 		e.requeue(a.q.now())
 	}
 }

@@ -95,7 +95,7 @@ function showFaults({ name, failed, faults }) {
 function turnOff(name) {
   return confirmChange({
     title: `Turn the route ${name} off?`, verb: "Turn off", undoable: true,
-    effect: () => ({ content: h("p", null, "Studies that arrive while it is off are not sent later. Queued studies are still sent.") }),
+    effect: () => ({ content: h("p", null, "Studies that arrive while it is off are not sent later. Queued studies are dropped.") }),
     apply: (reason) => post("/api/v1/routes/{name}", { on: false }, { path: { name }, reason }),
   });
 }

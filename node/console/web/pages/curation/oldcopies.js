@@ -13,7 +13,7 @@ import { banner } from "../../lib/ui.js";
 export function oldCopyReminder(signal) {
   const place = h("div", { hidden: true });
   const filter = { state: "failed" };
-  Promise.all(["forward", "rejection"].map((kind) => post("/api/v1/queue/list", { ...filter, kind }, { signal }))).then((lists) => {
+  Promise.all(["forward", "rejection", "send"].map((kind) => post("/api/v1/queue/list", { ...filter, kind }, { signal }))).then((lists) => {
     const open = lists.flatMap(({ entries }) => entries ?? []).filter((e) => e.old_copy).length;
     if (open === 0) return;
     fill(place, banner("warn", `Another archive keeps its old copy of ${count(open, "study")}`,
