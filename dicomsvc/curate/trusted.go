@@ -79,7 +79,8 @@ func (t *trustee) try(ctx context.Context, r Resend) error {
 	sender := pairs[0].now.Instance.CallingAE // an import and STOW-RS name no device
 	study, err := s.catalog.Study(ctx, pairs[0].item.StudyInstanceUID)
 	if sender == "" || err != nil || slices.ContainsFunc(pairs, func(p pair) bool {
-		return p.was == nil || p.isRenamed || p.was.Instance.CallingAE != sender || p.now.Instance.CallingAE != sender ||
+		return p.was == nil || p.isRenamed || p.item.IsTakenBack && !p.isOutdated ||
+			p.was.Instance.CallingAE != sender || p.now.Instance.CallingAE != sender ||
 			!p.now.Instance.ReceivedAt.After(p.was.Instance.ReceivedAt) || p.item.At.Sub(study.First) > trustedFor ||
 			p.now.Instance.ReceivedAt.Sub(p.was.Instance.ReceivedAt) > trustedFor // a restore makes every study new
 	}) {
