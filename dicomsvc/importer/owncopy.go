@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -22,31 +21,19 @@ import (
 // when the file left. It is false if that version cannot be read, because the file may then mend it.
 func (r *run) isOwnCopy(ctx context.Context, o *object, held holding) bool {
 	notes := dicom.ItemsOf(o.header, dicom.OriginalAttributesSequence)
-	if len(notes) == 0 || held.instance == nil || dicom.SyntaxOf(o.syntax).Deflated {
+	if len(notes) == 0 || held.instance == nil || dicom.SyntaxOf(o.syntax).Deflated || dicom.SyntaxOf(held.instance.TransferSyntaxUID).Deflated {
 		return false
 	}
 	in := retrieve.NewInstance(held.versions[0])
 	stored, err1 := r.cfg.Source.StoredHeader(ctx, in)
-	times, err2 := r.timesOfChanges(ctx, held)
+	own, err2 := r.changesTo(ctx, held.instance)
 	if cmp.Or(err1, err2) != nil {
 		return false
 	}
 	notes = notes[min(len(notes), len(dicom.ItemsOf(stored, dicom.OriginalAttributesSequence))):]
-	var changed []dicom.Tag
-	for _, note := range notes {
-		if !slices.ContainsFunc(times, func(at time.Time) bool { return transform.IsNoteOf(note, at) }) {
-			return false // another archive has changed the file, and a curator must see that
-		}
-		for _, modified := range dicom.ItemsOf(note, dicom.ModifiedAttributesSequence) {
-			for _, el := range modified.Elements {
-				changed = append(changed, el.Tag)
-			}
-		}
-	}
-	has, err1 := digestWithout(stored, changed)
-	gets, err2 := digestWithout(o.header, changed)
-	if len(notes) == 0 || has != gets || cmp.Or(err1, err2) != nil {
-		return false
+	changed, isOwn := own.explain(o.header, notes)
+	if !isOwn {
+		return false // somebody else has changed the file, and a curator must see that
 	}
 	object, err := r.cfg.Source.Open(retrieve.Uncached(ctx), in)
 	if err != nil {
@@ -54,52 +41,80 @@ func (r *run) isOwnCopy(ctx context.Context, o *object, held holding) bool {
 	}
 	defer object.Close()
 	pixelsAt := held.instance.PixelOffset
-	has, err1 = dicom.ContentDigest(object.Section(pixelsAt, held.instance.Size-pixelsAt), held.instance.TransferSyntaxUID)
-	gets, err2 = dicom.ContentDigest(io.NewSectionReader(o.data, o.pixelsAt, 1<<61), o.syntax)
+	has, err1 := digestWithout(changed, stored, held.instance.TransferSyntaxUID, object.Section, object.Section(pixelsAt, held.instance.Size-pixelsAt))
+	section := func(off, n int64) io.Reader { return io.NewSectionReader(o.data, off, n) }
+	gets, err2 := digestWithout(changed, o.header, o.syntax, section, section(o.pixelsAt, 1<<61))
 	return has == gets && cmp.Or(err1, err2) == nil
 }
 
-// timesOfChanges returns the times that this ring can have written into the notes of an instance.
-func (r *run) timesOfChanges(ctx context.Context, held holding) ([]time.Time, error) {
-	in := held.instance
+// ownChanges are the times and the values that this ring can have written into an instance.
+type ownChanges struct {
+	times  []time.Time
+	values []*dicom.Dataset
+}
+
+func (r *run) changesTo(ctx context.Context, in *catalog.Instance) (own ownChanges, _ error) {
 	shown, err := r.cfg.Catalog.Shown(ctx, in.Version)
 	if err != nil {
-		return nil, err
+		return own, err
 	}
-	times := []time.Time{in.ReceivedAt}
+	own.times = []time.Time{in.ReceivedAt}
 	for _, patient := range slices.Compact([]catalog.PatientKey{in.PatientKey, shown.Whose.Patient}) {
 		made, err := catalog.CorrectionsNaming(ctx, r.cfg.Catalog.Reader, patient, in.StudyInstanceUID, shown.StudyInstanceUID)
 		if err != nil {
-			return nil, err
+			return own, err
 		}
 		for _, c := range made {
-			times = append(times, c.At)
+			patient, err1 := dicom.Decode(c.PatientAttributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+			others, err2 := dicom.Decode(c.Attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+			if err := cmp.Or(err1, err2); err != nil {
+				return own, err
+			}
+			own.times, own.values = append(own.times, c.At), append(own.values, patient, others)
 		}
 	}
-	return times, nil
+	return own, nil
 }
 
-// digestWithout returns the dicom.ContentDigest of a header without some attributes, its notes, and
-// the long values that it does not hold.
-func digestWithout(header *dicom.Dataset, tags []dicom.Tag) (digest [sha256.Size]byte, _ error) {
-	header = header.Clone()
-	header.ToUTF8()
-	var prune func(*dicom.Dataset)
-	prune = func(d *dicom.Dataset) {
-		d.Elements = slices.DeleteFunc(d.Elements, func(el dicom.Element) bool {
-			return el.Bulk != nil || el.Tag == dicom.SpecificCharacterSet ||
-				d == header && (el.Tag == dicom.OriginalAttributesSequence || slices.Contains(tags, el.Tag))
-		})
-		for _, el := range d.Elements {
-			for _, item := range el.Items {
-				prune(item)
+// explain returns the attributes that some notes of a header name. It reports whether this ring
+// wrote those notes, and the values that the attributes have now.
+func (own ownChanges) explain(header *dicom.Dataset, notes []*dicom.Dataset) (changed []dicom.Tag, isOwn bool) {
+	for _, note := range notes {
+		if !slices.ContainsFunc(own.times, func(at time.Time) bool { return transform.IsNoteOf(note, at) }) {
+			return nil, false
+		}
+		for _, modified := range dicom.ItemsOf(note, dicom.ModifiedAttributesSequence) {
+			for _, el := range modified.Elements {
+				changed = append(changed, el.Tag)
 			}
 		}
 	}
-	prune(header)
-	encoded, err := header.Encode(nil, dicom.ExplicitVRLittleEndian)
+	isEdited := func(tag dicom.Tag) bool { // the ring derives the IDs that no correction sets
+		return header.String(tag) != "" && slices.ContainsFunc(own.values, func(set *dicom.Dataset) bool { return set.Has(tag) }) &&
+			!slices.ContainsFunc(own.values, func(set *dicom.Dataset) bool { return slices.Equal(set.Strings(tag), header.Strings(tag)) })
+	}
+	return changed, len(notes) > 0 && !slices.ContainsFunc(changed, isEdited)
+}
+
+// digestWithout returns the dicom.ContentDigest of an object without its notes and some other attributes.
+func digestWithout(tags []dicom.Tag, header *dicom.Dataset, syntax string, sections dicom.Sections, pixels io.Reader) (digest [sha256.Size]byte, _ error) {
+	header = header.Clone()
+	header.ToUTF8()
+	header.Elements = slices.DeleteFunc(header.Elements, func(el dicom.Element) bool {
+		isPixels := el.Tag >= dicom.FloatPixelData // a stored header refers to them
+		return isPixels || el.Tag == dicom.SpecificCharacterSet || el.Tag == dicom.OriginalAttributesSequence || slices.Contains(tags, el.Tag)
+	})
+	encoded, err := transform.EncodeHeader(header, sections, syntax, syntax)
 	if err != nil {
 		return digest, err
 	}
-	return dicom.ContentDigest(bytes.NewReader(encoded), dicom.ExplicitVRLittleEndian)
+	front, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, err := encoded.WriteTo(w)
+		w.CloseWithError(err)
+	}()
+	defer func() { front.Close(); <-done }()
+	return dicom.ContentDigest(io.MultiReader(front, pixels), syntax)
 }

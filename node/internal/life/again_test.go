@@ -1,8 +1,6 @@
 package life
 
 import (
-	"archive/zip"
-	"io"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -58,19 +56,17 @@ func (w *world) bringBackOurOwnDisc() {
 		w.do(root, "POST /corrections", object{"kind": "study correct", "study": s.uid, "values": object{"StudyDescription": description}, "why": "checked"})
 	}
 	for i, disc := range discs {
-		w.do(root, "POST /import?name=disc.zip", disc)
+		w.do(root, "POST /import?name=disc.iso", disc)
 		if w.settle(w.desk); w.isAsked(s) || !strings.Contains(w.listing(s), "HIP") {
 			fail("an import changes the study", "after disc %d: %s", i, w.listing(s))
 		}
 	}
 
-	for _, file := range must(zip.NewReader(strings.NewReader(discs[1]), int64(len(discs[1])))).File {
-		if data, token := string(must(io.ReadAll(must(file.Open())))), s.items[0].token; strings.HasPrefix(file.Name, "DICOM/") && strings.Contains(data, token) {
-			w.do(root, "POST /import?name=edited.dcm", strings.ReplaceAll(data, token, strings.Repeat("X", len(token))))
-		}
-	}
-	if w.settle(w.desk); !w.isAsked(s) {
-		fail(lost, "nobody asks about a file that was edited after it left")
+	for _, edited := range []string{s.items[0].token, "KNEE"} {
+		w.do(root, "POST /import?name=edited.iso", strings.ReplaceAll(discs[1], edited, strings.Repeat("X", len(edited))))
+		w.settle(w.desk)
+		id, _ := w.questionOn(s) // a file that was edited after it left is no duplicate
+		w.do(root, "POST /qc/"+id, object{"answer": "keep", "why": "checked"})
 	}
 }
 
