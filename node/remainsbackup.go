@@ -127,6 +127,9 @@ func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 	newest := NewestRemains(all)
 	if newest != nil {
 		cfg.Catalog, cfg.Vault, cfg.CatalogOlder = newest.cat.Reader, newest.vault, newest.OlderThan
+		if cfg.CatalogApplied = newest.Applied(); newest.backup == nil {
+			cfg.CatalogAt, _ = newest.cat.Time(ctx) // without it, the report has the time of the table
+		}
 	}
 	if i := slices.IndexFunc(all, func(r *Remains) bool { return r.backup != nil }); i >= 0 {
 		cfg.EarlierKeys = all[i].earlierKeys

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -121,6 +122,12 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	if errors.Is(unread, term.ErrUsage) {
 		return unread
 	} else if backedUp != nil {
+		closed := slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool {
+			return slices.ContainsFunc(nodes, func(n *node.Remains) bool { return n.Dir() == dir })
+		})
+		if err := backedUp.CatchUp(ctx, closed); err != nil {
+			log.Warn("a node's log cannot be read; it may know of corrections after the backup", "err", err)
+		}
 		nodes = append(nodes, backedUp)
 	}
 	if len(nodes) == 0 && c.Identity != "" {

@@ -163,6 +163,26 @@ func (m amendments) of(study string, in *erasure.ManifestInstance) (shownIn, uid
 	return shownIn, uid, change, change != nil
 }
 
+// amendment is amendments.of with the corrections of a catalog that is newer than the table. The table
+// still decides for an instance that was deleted since.
+func (r *run) amendment(ctx context.Context, study string, in *erasure.ManifestInstance) (shownIn, uid string, change *catalog.Amendment, ok bool) {
+	shownIn, uid, change, ok = r.table.amended.of(study, in)
+	if r.cfg.Catalog == nil || r.tableNewer || r.cfg.CatalogApplied == r.table.Head.Applied {
+		return shownIn, uid, change, ok
+	}
+	now, err := r.cfg.Catalog.Shown(ctx, in.Version)
+	switch {
+	case err != nil && !errors.Is(err, catalog.ErrNotFound):
+		r.cfg.Log.Warn("corrections not read from the catalog; using those of the backup", "err", err)
+		r.suspects.uncorrected[study] = true
+	case err == nil && now.State != catalog.VersionLimbo:
+		if shownIn, change = now.StudyInstanceUID, now.Amendment; change == nil && uid != in.SOPInstanceUID {
+			change = &catalog.Amendment{At: r.table.amended.served[in.Version].At}
+		}
+	}
+	return shownIn, uid, change, change != nil
+}
+
 // leaving is a data set as a rescue writes it.
 type leaving struct {
 	study, series, uid string
@@ -191,7 +211,7 @@ func (r *run) leaving(ctx context.Context, at origin, in *erasure.ManifestInstan
 	if out.identity, err = r.identify(ctx, at, in, from); err != nil || r.cfg.Original {
 		return out, err
 	}
-	shownIn, uid, change, amended := r.table.amended.of(at.study, in)
+	shownIn, uid, change, amended := r.amendment(ctx, at.study, in)
 	r.screen(ctx, at.study, shownIn, change, in, out.identity.named)
 	source := &watched{Object: from}
 	if amended {

@@ -122,7 +122,7 @@ func (r *run) rehearse(ctx context.Context, at origin, in *erasure.ManifestInsta
 		return nil
 	}
 	id, err := r.identify(ctx, at, in, from)
-	shownIn, _, change, _ := r.table.amended.of(at.study, in)
+	shownIn, _, change, _ := r.amendment(ctx, at.study, in)
 	if change != nil && change.NewPatient && !r.cfg.Original {
 		id = identity{PatientKey: change.PatientKey}
 	}

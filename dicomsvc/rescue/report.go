@@ -16,7 +16,7 @@ import (
 // Report is what a rescue has given back, and what not.
 type Report struct {
 	Ring place.RingID `json:"ring"`
-	// Applied is the index of the catalog as of which the archive was rescued, Made when its key table was written.
+	// Applied is the index of the catalog as of which the archive was rescued, and Made is the time up to which the key table knows the ring's decisions.
 	Applied uint64    `json:"applied"`
 	Made    time.Time `json:"keys_made"`
 

@@ -23,6 +23,7 @@ import (
 	"log/slog"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -65,6 +66,9 @@ type Config struct {
 	// lacks. With Vault, the packs that were sealed after the table are rescued too.
 	Catalog *catalog.Reader
 	Vault   *vault.Vault
+	// CatalogApplied is the index of Catalog. CatalogAt is the ring time of its last decision, and is zero for a backup.
+	CatalogApplied uint64
+	CatalogAt      time.Time
 	// CatalogOlder reports whether a table knows more than Catalog. Nil means that none does.
 	CatalogOlder func(TableHead) bool
 	// EarlierKeys returns the keys of the packs that the lost ones may have replaced. With an error it may
@@ -123,6 +127,9 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return r.report, cmp.Or(err, fmt.Errorf("look for rejection notes: %w", r.scoutFault))
 	}
 	r.reportLost(ctx)
+	if cfg.CatalogApplied == table.Head.Applied && !cfg.CatalogAt.IsZero() && cfg.CatalogAt.Before(table.Head.Made) {
+		r.report.Made = cfg.CatalogAt // a table from a dead node's catalog has the time of the rescue
+	}
 	r.suspects.report(r.report)
 	r.rejections.report(r.report)
 	r.report.SharedIDs = r.patients.sharedStudies()

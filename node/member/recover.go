@@ -8,11 +8,14 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/ring"
+	"osteon/raft/vault"
 )
 
 // A Recovery describes the ring that remains on the surviving nodes.
@@ -116,6 +119,36 @@ func (m *Member) replayed() (all *Member, last ring.End, err error) {
 	}
 	all.topo.Refresh(context.Background())
 	return all, last, nil
+}
+
+// ReplayCopy returns a catalog with all that the log in a node's directory has. v has the keys of its ring.
+// It writes only to scratch, because opening a log changes its files. The caller closes the catalog.
+func ReplayCopy(dir, scratch string, id Identity, v *vault.Vault, env config.Env) (*catalog.Catalog, error) {
+	m := newMember(config.Config{Dir: scratch}, env)
+	m.id, m.vault = id, v
+	err := copyTree(env.FS, env.FS.PathJoin(dir, "raft"), m.Path("raft"))
+	if err == nil {
+		m, _, err = m.replayed()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the Raft log in %s: %w", dir, err)
+	}
+	_ = env.FS.RemoveAll(m.Path("raft")) // only to free the space early
+	return m.cat, nil
+}
+
+func copyTree(fs vfs.FS, from, to string) error {
+	if info, err := fs.Stat(from); err != nil {
+		return err
+	} else if !info.IsDir() {
+		return vfs.Copy(fs, from, to)
+	}
+	names, err := fs.List(from)
+	err = errors.Join(err, fs.MkdirAll(to, 0o700))
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = copyTree(fs, fs.PathJoin(from, names[i]), fs.PathJoin(to, names[i]))
+	}
+	return err
 }
 
 func (m *Member) dropReplayed() error { return m.env.FS.RemoveAll(m.Path(replayedPart)) }
