@@ -54,10 +54,13 @@ func (s *Server) metadata(w http.ResponseWriter, r *request) *problem {
 
 // metadataTag names the state of what r selects: every version in it, and the root that its URIs have.
 func (s *Server) metadataTag(r *request, docs documents) (string, *problem) {
-	hash := sha256.New()
+	hash, issuers := sha256.New(), s.archive.Issuers()
 	n, line := 0, make([]byte, 0, 256)
 	versions := &reports.Marker{Source: s.archive, Who: r.who}
 	for in, err := range verdict.Into(&r.verdict, s.archive.Instances(r.Context(), r.who, r.selection())) {
+		if err == nil {
+			err = noteShared(hash, r, issuers, in)
+		}
 		if err != nil {
 			return "", failure(err)
 		}
@@ -89,7 +92,16 @@ func (s *Server) writeMetadata(w io.Writer, r *request, docs documents) error {
 	var body []byte
 	var set dicom.Dataset
 	versions := &reports.Marker{Source: s.archive, Who: r.who}
-	for found, err := range verdict.Aside(s.archive.Headers(r.Context(), r.who, r.judged())) {
+	sel, issuers := r.judged(), s.archive.Issuers()
+	for found, err := range verdict.Aside(s.archive.Headers(r.Context(), r.who, sel)) {
+		var isShared bool
+		if err == nil && !sel.Original {
+			isShared, err = issuers.IsShared(r.Context(), found.Instance)
+		}
+		if isShared {
+			found = new(*found)
+			found.Header, err = issuers.Complete(r.Context(), found.Instance, found.Header)
+		}
 		if err != nil {
 			return err
 		}

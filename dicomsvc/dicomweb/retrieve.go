@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
@@ -38,9 +39,12 @@ type plan struct {
 // study because the other half is in a syntax that it did not ask for.
 func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 	p := &plan{forms: make(map[string]offer), refuse: make(map[string]int), zip: r.wantsZIP()}
-	hash := sha256.New()
+	hash, issuers := sha256.New(), s.archive.Issuers()
 	r.confirmed = p.zip // a saved file loses the Warning header
 	for in, err := range verdict.Into(&r.verdict, s.archive.Instances(r.Context(), r.who, r.selection())) {
+		if err == nil {
+			err = noteShared(hash, r, issuers, in)
+		}
 		if err != nil {
 			return nil, failure(err)
 		}
@@ -71,9 +75,24 @@ func (s *Server) planRetrieve(r *request) (*plan, *problem) {
 	case len(p.refuse) > 0:
 		return nil, p.notAcceptable()
 	}
+	if p.single && !r.selection().Original {
+		var err error
+		if p.first, err = issuers.Apart(r.Context(), r.who, p.first); err != nil {
+			return nil, failure(err)
+		}
+	}
 	fmt.Fprint(hash, p.single, p.zip)
 	p.etag = weak(etagOf(hash.Sum(nil), "dicom"))
 	return p, nil
+}
+
+// noteShared changes the hash of an ETag if an instance leaves with the issuer of its Patient ID.
+func noteShared(hash io.Writer, r *request, issuers *query.Issuers, in *retrieve.Instance) error {
+	isShared, err := issuers.IsShared(r.Context(), in)
+	if isShared {
+		fmt.Fprintln(hash, "issuer")
+	}
+	return err
 }
 
 // containers are what instances can be sent in.
@@ -167,7 +186,7 @@ func (s *Server) sendInstances(r *request, p *plan, next func(in *retrieve.Insta
 	sel, issuers := r.judged(), s.archive.Issuers()
 	found := func(yield func(*retrieve.Instance) bool) {
 		for in, err := range verdict.Aside(s.archive.Instances(r.Context(), r.who, sel)) {
-			if p.zip && !sel.Original && err == nil {
+			if !sel.Original && err == nil {
 				in, err = issuers.Apart(r.Context(), r.who, in)
 			}
 			if failed = err; err != nil || !yield(in) {

@@ -81,10 +81,8 @@ func (a *Addressee) For(ctx context.Context, in *retrieve.Instance) (*retrieve.I
 		whose.Patient = named // a stray's file may not show a merge
 	}
 	to, isForeign, err := a.patientFor(ctx, in.ShownIn(), whose)
-	if err == nil && !isForeign && to.ID != "" && to.Issuer != "" && a != nil && a.ae.Issuer == "" && !a.ae.KeepsForeignIDs {
-		var others map[string]bool
-		others, err = a.sharersOf(ctx, in.ShownIn(), to)
-		if isForeign = len(others) > 0; isForeign && err == nil { // a file that names its issuer leaves as it came
+	if err == nil && !isForeign {
+		if isForeign, err = a.NeedsIssuer(ctx, in.ShownIn(), to); isForeign && err == nil { // a file that names its issuer leaves as it came
 			var header *dicom.Dataset
 			header, err = a.finder.source.Header(ctx, in, dicom.LeanLimits)
 			isForeign = err == nil && header.String(dicom.IssuerOfPatientID) != to.Issuer
@@ -128,6 +126,16 @@ func (a *Addressee) Rename(ctx context.Context, m *catalog.Match) (catalog.Patie
 		}
 	}
 	return to, err
+}
+
+// NeedsIssuer reports whether only the issuer tells the patient of a study, as the device knows her, from
+// another patient. a may be nil.
+func (a *Addressee) NeedsIssuer(ctx context.Context, study string, patient catalog.PatientKey) (bool, error) {
+	if a == nil || a.ae.Issuer != "" || a.ae.KeepsForeignIDs || patient.ID == "" || patient.Issuer == "" {
+		return false, nil
+	}
+	others, err := a.sharersOf(ctx, study, patient)
+	return len(others) > 0, err
 }
 
 // patientFor returns the patient under whom the device knows a study, or a whole patient if study

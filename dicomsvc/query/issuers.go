@@ -82,16 +82,21 @@ func (i *Issuers) Written(ctx context.Context, p catalog.Principal, in *retrieve
 	return retrieve.WithIssuer(f.source, in, issuer)
 }
 
-// Apart is Written if a patient of another issuer has the same ID. Otherwise the file keeps its bytes.
-func (i *Issuers) Apart(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (_ *retrieve.Instance, err error) {
+// IsShared reports whether a patient of another issuer has the ID of an instance's patient.
+func (i *Issuers) IsShared(ctx context.Context, in *retrieve.Instance) (_ bool, err error) {
 	if study := in.ShownIn(); study != i.asked {
 		if i.shared, err = i.service.SharedID(ctx, study); err != nil {
-			return nil, err
+			return false, err
 		}
 		i.asked = study
 	}
-	if !i.shared.IsShared {
-		return in, nil
+	return i.shared.IsShared, nil
+}
+
+// Apart is Written if IsShared. Otherwise the file keeps its bytes.
+func (i *Issuers) Apart(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (*retrieve.Instance, error) {
+	if isShared, err := i.IsShared(ctx, in); !isShared {
+		return in, err
 	}
 	return i.Written(ctx, p, in)
 }

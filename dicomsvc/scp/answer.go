@@ -7,8 +7,8 @@ import (
 
 // answer is the identifier of one match (PS3.4 §C.4.1.1.3.2): every requested key, empty when it is not known,
 // the unique keys down to the level, Query/Retrieve Level, Retrieve AE Title, and Specific Character Set
-// where the text needs one.
-func (s *Server) answer(c *caller, q *request, m *dicomsvc.Match) *dicom.Dataset {
+// where the text needs one. It also names issuer, unless that is empty.
+func (s *Server) answer(c *caller, q *request, m *dicomsvc.Match, issuer string) *dicom.Dataset {
 	out := new(dicom.Dataset)
 	out.Set(dicom.Element{Tag: dicom.SpecificCharacterSet, VR: dicom.CS, Value: []byte("ISO_IR 192")})
 	fill(out, q.id, m.Attributes)
@@ -16,6 +16,9 @@ func (s *Server) answer(c *caller, q *request, m *dicomsvc.Match) *dicom.Dataset
 		if el := m.Attributes.Get(uniqueKey(l)); el != nil {
 			out.Set(*el)
 		}
+	}
+	if issuer != "" {
+		out.SetStrings(dicom.IssuerOfPatientID, issuer)
 	}
 	out.SetStrings(dicom.QueryRetrieveLevel, q.id.String(dicom.QueryRetrieveLevel))
 	out.SetStrings(dicom.RetrieveAETitle, s.cfg.AETitle)

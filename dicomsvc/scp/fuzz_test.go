@@ -43,7 +43,7 @@ func FuzzIdentifier(f *testing.F) {
 			return
 		}
 		q.pending(false)
-		out := s.answer(new(caller), q, &dicomsvc.Match{Attributes: known.Clone()})
+		out := s.answer(new(caller), q, &dicomsvc.Match{Attributes: known.Clone()}, "")
 		for i := 1; i < out.Len(); i++ {
 			if out.Elements[i-1].Tag >= out.Elements[i].Tag {
 				t.Errorf("%v follows %v", out.Elements[i].Tag, out.Elements[i-1].Tag)

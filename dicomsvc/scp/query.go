@@ -305,7 +305,15 @@ func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dic
 		if pending == 0 {
 			pending = q.pending(stats.Described)
 		}
-		answer := s.answer(c, q, m)
+		var unasked string
+		if q.id.Get(dicom.IssuerOfPatientID) == nil && (q.id.Get(dicom.PatientID) != nil || q.model.top == dicomsvc.LevelPatient) {
+			if needsIssuer, err := device.NeedsIssuer(ctx, m.StudyInstanceUID, patient); err != nil {
+				return failure(err)
+			} else if needsIssuer {
+				unasked = patient.Issuer
+			}
+		}
+		answer := s.answer(c, q, m, unasked)
 		if remote.IsMarked(q.id) {
 			remote.MarkUnlimited(answer)
 		}
