@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -214,47 +215,81 @@ func (c referrer) warning(move *Decision, found finding, staysTheirs bool) strin
 // Its methods check no permission.
 type Referrers struct{ Service *Service }
 
-// search returns a search for references to images that are another patient's now.
-func (rs Referrers) search() *referrerSearch {
+// search returns a search for references to images that are another patient's now. hasMoves says that a move names
+// the study of the referring series.
+func (rs Referrers) search(hasMoves bool) *referrerSearch {
 	cfg := &rs.Service.cfg
 	return &referrerSearch{cfg: cfg, judgeImage: func(ctx context.Context, from *retrieve.Instance, uid string) finding {
 		image, err := cfg.Catalog.ServedAs(ctx, uid)
-		own := from.Whose()
+		if status.IsNotFound(err) {
+			image, err = movedCopyOf(ctx, cfg.Catalog, uid)
+		}
+		own, change := from.Whose(), cmp.Or(image.Amendment, &catalog.Amendment{})
 		switch {
 		case err != nil: // the image may have been moved, and then deleted
 			return unchecked
 		case image.Whose.Patient == own.Patient && (own.Patient.ID != "" || image.StudyInstanceUID == from.ShownIn()):
 			return refersToNone
-		case image.Amendment != nil || own.Refiled:
+		case change.NewStudy, hasMoves && (image.Amendment != nil || own.Refiled):
+			return refersToMoved
+		}
+		// A merge gives a new patient too, but the same person.
+		if named, err := cfg.Catalog.Survivor(ctx, image.Instance.PatientKey); err == nil && change.NewPatient && !change.IsSamePerson && named != image.Whose.Patient {
 			return refersToMoved
 		}
 		return unchecked
 	}}
 }
 
+// movedCopyOf returns the copy that the move of a single image shows in its place. Error: ErrNotFound.
+func movedCopyOf(ctx context.Context, c *catalog.Catalog, uid string) (catalog.Shown, error) {
+	versions, err := c.Quality().Locate(ctx, uid)
+	for _, l := range versions {
+		made, failed := catalog.CorrectionsNaming(ctx, c.Reader, catalog.PatientKey{}, l.Instance.StudyInstanceUID)
+		err = cmp.Or(err, failed)
+		if i := slices.IndexFunc(made, func(m *catalog.CorrectionRecord) bool {
+			return m.Image && !m.Undone() && m.Version == l.Instance.Version
+		}); i >= 0 {
+			for image, err := range c.Served(ctx, made[i].ToUID, made[i].Series) {
+				return image, err
+			}
+		}
+	}
+	return catalog.Shown{}, cmp.Or(err, status.ErrNotFound)
+}
+
 // Review asks about the series of a study that refer to images which a move has made another
-// patient's. It finds those that arrive after the move, or that an undo brings back.
-func (rs Referrers) Review(ctx context.Context, study string) error {
+// patient's. It finds those that arrive after the move, or that an undo brings back. If no move names the
+// study, it reads only the series that have arrived.
+func (rs Referrers) Review(ctx context.Context, study string, arrived []string) error {
 	if study == "" {
 		return nil
 	}
-	r := rs.search()
-	made, err := catalog.CorrectionsNaming(ctx, r.cfg.Catalog.Reader, catalog.PatientKey{}, study)
-	isMove := func(c *catalog.CorrectionRecord) bool {
+	made, err := catalog.CorrectionsNaming(ctx, rs.Service.catalog.Reader, catalog.PatientKey{}, study)
+	hasMoves := slices.ContainsFunc(made, func(c *catalog.CorrectionRecord) bool {
 		return c.Kind == catalog.MoveSeries || c.Kind == catalog.MoveStudy
-	}
-	if !slices.ContainsFunc(made, isMove) || err != nil {
+	})
+	if !hasMoves && (len(arrived) == 0 || !isCorrected(ctx, rs.Service.catalog.Reader)) || err != nil {
 		return err
 	}
+	r := rs.search(hasMoves)
 	list, err := r.referrersIn(ctx, study)
 	reading, cancel := context.WithTimeout(ctx, referrersTimeout)
 	defer cancel()
 	for _, c := range list {
-		if r.judge(reading, c) == refersToMoved {
+		if (hasMoves || slices.Contains(arrived, c.series)) && r.judge(reading, c) == refersToMoved {
 			err = cmp.Or(err, r.cfg.Identities.AskAboutReferrer(ctx, c.patient, c.study, c.series, false))
 		}
 	}
 	return err
+}
+
+// isCorrected reports whether the ring has made any correction. After an error it reports true.
+func isCorrected(ctx context.Context, c *catalog.Reader) bool {
+	for range catalog.CorrectionsIn(ctx, c, catalog.CorrectionRange{}) {
+		return true
+	}
+	return false
 }
 
 // StillAsks reports whether an open question is about a series that may refer to another patient's images.
@@ -262,7 +297,7 @@ func (rs Referrers) StillAsks(ctx context.Context, open identity.Doubt) (bool, e
 	if open.Study == "" {
 		return false, nil
 	}
-	r := rs.search()
+	r := rs.search(true)
 	list, err := r.referrersIn(ctx, open.Study)
 	reading, cancel := context.WithTimeout(ctx, referrersTimeout)
 	defer cancel()

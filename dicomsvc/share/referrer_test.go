@@ -122,3 +122,55 @@ func TestAReportAboutMovedImagesLeavesOnlyAfterAnAnswer(t *testing.T) {
 		want("after the answers", "3456", 0)
 	})
 }
+
+func TestALateReportInAnotherStudyLeavesOnlyAfterAnAnswer(t *testing.T) {
+	const exam, later, strangers = "2.25.71", "2.25.72", "2.25.73"
+	const evidence = dicom.CurrentRequestedProcedureEvidenceSequence
+	for name, move := range map[string]curate.Decision{
+		"series": {Kind: catalog.MoveSeries, Series: exam + ".1", ToUID: strangers},
+		"image":  {Kind: catalog.MoveSeries, Series: exam + ".1", Instance: exam + ".1.1", ToUID: strangers},
+		"study":  {Kind: catalog.MoveStudy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+				d := doors[0]
+				a := d.machine.Node().Archive()
+				d.storeCT(exam, "ELM")
+				d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, exam, "1", "ELM", func(set *dicom.Dataset) {
+					set.SetStrings(dicom.SOPInstanceUID, exam+".1.2")
+				})
+				d.storeCT(later, "ELM")
+				d.storeCT(strangers, "OAK")
+				time.Sleep(5 * time.Second)
+				stranger, err := d.machine.Node().Catalog().Study(d.Context(), strangers)
+				if d.must(err); move.Kind == catalog.MoveStudy {
+					move.To = stranger.PatientKey
+				}
+				move.Study, move.Why = exam, "mistake"
+				made, err := a.Correct(d.Context(), sender, move)
+				d.must(err)
+				d.storeReport(later, "2", "ELM", evidence, exam+".1.1")
+				d.storeReport(later, "3", "ELM", evidence, later+".1.1")
+				d.storeReport(later, "4", "ELM", evidence, strangers+".1.1") // no move has made that one foreign
+				b := d.create(share.Request{Studies: []string{later}})
+				d.open(b, "")
+				want := func(when, reports string) {
+					time.Sleep(5 * time.Second)
+					got, listing := "", d.get(b, "dicom-web/instances", 200)
+					for _, n := range []string{"2", "3", "4"} {
+						if strings.Contains(listing, later+"."+n+".1") {
+							got += n
+						}
+					}
+					if got != reports {
+						d.Errorf("%s, the link has the reports %q, want %q", when, got, reports)
+					}
+				}
+				want("after the move", "34")
+				_, err = a.Curation().UndoCorrection(d.Context(), sender, made.Number, "mistake")
+				d.must(err)
+				want("after the undo", "234")
+			})
+		})
+	}
+}

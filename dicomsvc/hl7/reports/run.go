@@ -133,13 +133,13 @@ func (f *filer) followChanges(ctx context.Context) (err error) {
 	f.seen, _, err = job.Follow(ctx, f.cfg.Catalog.Reader, f.seen, job.Follower{
 		Gap: func(uint64) error { return catalog.ErrTooOld }, // pass then sweeps all reports
 		Page: func(changes []catalog.ChangeEntry) error {
-			studies := map[string]bool{}
+			studies := map[string][]string{} // with the series that have changed
 			for _, c := range changes {
 				if err := f.questionLate(ctx, c); err != nil && !status.IsNotFound(err) {
 					return err
 				}
 				if c.Kind == catalog.ChangeStored || c.Kind == catalog.ChangeCorrected || c.Kind == catalog.ChangeRejected {
-					studies[c.StudyInstanceUID] = true
+					studies[c.StudyInstanceUID] = appendNew(studies[c.StudyInstanceUID], c.SeriesInstanceUID)
 				}
 				if (c.Kind == catalog.ChangeCorrected || c.Kind == catalog.ChangeRejected) && c.StudyInstanceUID != "" {
 					f.corrected = true
@@ -148,8 +148,8 @@ func (f *filer) followChanges(ctx context.Context) (err error) {
 					}
 				}
 			}
-			for study := range studies {
-				if err := f.cfg.Referrers.Review(ctx, study); err != nil && !status.IsNotFound(err) {
+			for study, series := range studies {
+				if err := f.cfg.Referrers.Review(ctx, study, series); err != nil && !status.IsNotFound(err) {
 					return err
 				}
 			}
