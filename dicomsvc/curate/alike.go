@@ -125,7 +125,7 @@ func (m mover) decideAll(ctx context.Context, who catalog.Principal, commands ..
 	return decisionError(refusal)
 }
 
-// madeWith returns a correction, and the others in force that decide made with it.
+// madeWith returns a correction, the others in force that decide made with it, and its twins.
 func (m mover) madeWith(ctx context.Context, made *catalog.CorrectionRecord) ([]*catalog.CorrectionRecord, error) {
 	list := []*catalog.CorrectionRecord{made}
 	others, err := catalog.CorrectionsSharing(ctx, m.catalog.Reader, made.ID[:sharedIDBytes])
@@ -134,7 +134,8 @@ func (m mover) madeWith(ctx context.Context, made *catalog.CorrectionRecord) ([]
 			list = append(list, r)
 		}
 	}
-	return list, err
+	twins, unread := twinsOf(ctx, m.catalog.Reader, made)
+	return append(list, twins...), cmp.Or(err, unread)
 }
 
 // checkServed refuses to undo only a part of an answer, because later versions were served since.

@@ -135,8 +135,9 @@ func (p *backfillPass) study(ctx context.Context, uid string, isComplete bool) (
 		}
 	}
 	var previous string
+	headers := readingOf(s, uid)
 	_, err = p.finder.EachOfStudy(ctx, s.cfg.Ring.AsSystem(), query.Selection{Original: true}, uid, func(in *retrieve.Instance) bool {
-		if err := p.instance(ctx, in, &previous); failed == nil {
+		if err := p.instance(ctx, headers, in, &previous); failed == nil {
 			failed = err
 		}
 		p.throttle(ctx)
@@ -146,12 +147,12 @@ func (p *backfillPass) study(ctx context.Context, uid string, isComplete bool) (
 }
 
 // instance proposes what an instance adds. previous holds the attributes of the instance before it.
-func (p *backfillPass) instance(ctx context.Context, in *retrieve.Instance, previous *string) error {
+func (p *backfillPass) instance(ctx context.Context, headers *reading, in *retrieve.Instance, previous *string) error {
 	if stored := in.Located().Instance; stored.IsAnnotation() {
 		return nil
 	}
 	s := p.service
-	c, err := storedValues(ctx, s, in)
+	c, err := headers.values(ctx, in.Located())
 	if err != nil {
 		return err
 	}

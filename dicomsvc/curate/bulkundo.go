@@ -188,7 +188,7 @@ func (s *Service) undoBatch(ctx context.Context, p catalog.Principal, batch []*c
 	undone := map[[16]byte]bool{}
 	for _, r := range batch {
 		s.noteCorrection(ctx, &c, &r.Correction)
-		switch err := cmp.Or(s.checkUndo(ctx, c.Who, &r.Correction), refuseIdleUndo(ctx, s.catalog.Reader, []*catalog.CorrectionRecord{r}, undone)); {
+		switch err := cmp.Or(s.checkUndo(ctx, c.Who, &r.Correction), refuseIdleUndo(ctx, s, []*catalog.CorrectionRecord{r}, undone)); {
 		case err == nil:
 			undone[r.ID] = true
 			commands, numbers = append(commands, catalog.UndoCorrection{ID: r.ID, Why: why}), append(numbers, r.Number)

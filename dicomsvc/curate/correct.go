@@ -143,7 +143,7 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 		err, undo = s.checkUndo(ctx, c.Who, &together[i].Correction), append(undo, catalog.UndoCorrection{ID: together[i].ID, Why: why})
 	}
 	if err == nil {
-		err = refuseIdleUndo(ctx, s.catalog.Reader, together, nil)
+		err = refuseIdleUndo(ctx, s, together, nil)
 	}
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ func (s *Service) UndoConsequences(ctx context.Context, p catalog.Principal, num
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	if err := refuseIdleUndo(ctx, s.catalog.Reader, together, nil); err != nil {
+	if err := refuseIdleUndo(ctx, s, together, nil); err != nil {
 		return nil, err
 	}
 	for _, other := range together[1:] {

@@ -1,7 +1,6 @@
 package curate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -10,7 +9,6 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/internal/job"
-	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -73,10 +71,11 @@ func (d describer) update(ctx context.Context, study string) error {
 
 // try returns status.ErrConflict if the study has changed while its headers were read.
 func (d describer) try(ctx context.Context, study string) error {
-	s := d.service
-	commands, err := catalog.Redescribe(ctx, s.catalog.Reader, study, func(l catalog.Located) (catalog.CompleteStudy, error) {
-		return storedValues(ctx, s, retrieve.NewInstance(l))
-	})
+	s, r := d.service, readingOf(d.service, study)
+	commands, err := catalog.Redescribe(ctx, s.catalog.Reader, study, func(l catalog.Located) (catalog.CompleteStudy, error) { return r.values(ctx, l) })
+	if len(commands) > 0 && err == nil { // first, because the commands end the study's mark
+		err = r.derive(ctx, commands)
+	}
 	for part := range slices.Chunk(commands, describedAtOnce) {
 		if err == nil {
 			soon, cancel := context.WithTimeout(ctx, backfillPatience)
@@ -85,29 +84,6 @@ func (d describer) try(ctx context.Context, study string) error {
 		}
 	}
 	return err
-}
-
-// storedValues reads what the header of an instance says about its patient, its study and its series.
-func storedValues(ctx context.Context, s *Service, in *retrieve.Instance) (c catalog.CompleteStudy, _ error) {
-	header, err := s.cfg.Source.StoredHeader(ctx, in)
-	if err != nil {
-		return c, cmp.Or(ctx.Err(), err)
-	}
-	facts, err := dicom.ExtractFacts(header)
-	if err != nil {
-		return c, err
-	}
-	stored := in.Located().Instance
-	c = catalog.CompleteStudy{
-		Version: stored.Version, PatientKey: stored.PatientKey,
-		SOPInstanceUID: stored.SOPInstanceUID, StudyInstanceUID: stored.StudyInstanceUID, SeriesInstanceUID: stored.SeriesInstanceUID,
-	}
-	for to, from := range map[*[]byte]*dicom.Dataset{&c.PatientAttributes: facts.Patient, &c.StudyAttributes: facts.Study, &c.SeriesAttributes: facts.Series} {
-		if *to, err = from.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil {
-			return c, err
-		}
-	}
-	return c, ctx.Err()
 }
 
 // movedValues returns the values of the study that a move makes. A series takes along what its own
@@ -124,6 +100,9 @@ func movedValues(ctx context.Context, s *Service, d *Decision, from *catalog.Stu
 		var header *dicom.Dataset
 		if err == nil {
 			header, err = s.cfg.Source.Header(ctx, s.cfg.Source.Shown(image, false), dicom.LeanLimits)
+		}
+		if err == nil {
+			err = readingOf(s, image.Instance.StudyInstanceUID).nameCharset(ctx, header, image.Instance.CallingAE)
 		}
 		if err != nil {
 			return nil, err

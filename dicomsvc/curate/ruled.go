@@ -23,13 +23,18 @@ type Ruled struct {
 	Sender string
 }
 
+// FirstID returns the ID of the correction that ApplyRuled makes.
+func (r Ruled) FirstID() (id [16]byte) {
+	sum := sha256.Sum256([]byte(catalog.StableText("%q %q %d %q %q", r.Rule, r.Stamp, r.Kind, r.Study, r.Series)))
+	copy(id[:sharedIDBytes], sum[:])
+	return id
+}
+
 // ApplyRuled makes a correction, unless the rule has made it before. An undo therefore lasts. It
 // returns status.ErrConflict or status.ErrMalformed if a person must decide instead.
 func ApplyRuled(ctx context.Context, s *Service, r Ruled) (err error) {
 	d := &Decision{Correction: r.Correction}
-	sum := sha256.Sum256([]byte(catalog.StableText("%q %q %d %q %q", r.Rule, r.Stamp, r.Kind, r.Study, r.Series)))
-	d.Why = catalog.RuleReason + r.Rule
-	copy(d.ID[:sharedIDBytes], sum[:])
+	d.ID, d.Why = r.FirstID(), catalog.RuleReason+r.Rule
 	if _, err := s.catalog.Correction(ctx, d.ID); !status.IsNotFound(err) {
 		return err
 	}

@@ -47,6 +47,7 @@ type Service struct {
 	cfg     Config
 	catalog *catalog.Catalog
 	undone  undoHook
+	deriver atomic.Pointer[Deriver]
 }
 
 // An undoHook holds the function of AfterUndo.

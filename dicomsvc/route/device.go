@@ -82,6 +82,7 @@ type deviceRules struct {
 // NewDevices returns the rules for devices. Call it before the Run of routes, which applies them.
 func NewDevices(routes *Service, source *retrieve.Source, curator *curate.Service) *Devices {
 	routes.devices = &Devices{routes: routes, source: source, curate: curator}
+	curate.DeriveWith(curator, routes.devices.again)
 	return routes.devices
 }
 

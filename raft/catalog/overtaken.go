@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -31,9 +32,8 @@ func overtaker(made *CorrectionRecord, later []*CorrectionRecord) (by *Correctio
 	if made.Kind == MergePatient || made.Kind == MoveSeries {
 		return nil
 	}
-	edits := func(c *CorrectionRecord) []byte { return slices.Concat(c.PatientAttributes, c.Attributes) }
 	left := map[dicom.Tag]bool{}
-	eachAttribute(edits(made), func(a attribute) bool {
+	eachAttribute(made.values(), func(a attribute) bool {
 		left[a.tag] = true
 		return true
 	})
@@ -43,7 +43,7 @@ func overtaker(made *CorrectionRecord, later []*CorrectionRecord) (by *Correctio
 		case c.Kind == MergePatient, c.Kind == MoveSeries && c.Series == "", c.Kind == MoveStudy && made.Kind == MoveStudy:
 			return c
 		case c.Kind == made.Kind:
-			eachAttribute(edits(c), func(a attribute) bool {
+			eachAttribute(c.values(), func(a attribute) bool {
 				if left[a.tag] && a.tag != dicom.EditsTag { // edits of single objects add up
 					if delete(left, a.tag); by == nil {
 						by = c
@@ -57,6 +57,92 @@ func overtaker(made *CorrectionRecord, later []*CorrectionRecord) (by *Correctio
 		return nil
 	}
 	return by
+}
+
+func (r *CorrectionRecord) values() []byte { return slices.Concat(r.PatientAttributes, r.Attributes) }
+
+// OnlyRepeats reports whether searches and files have the values of a correction without it too. undone is
+// nil unless several corrections are undone one by one. It reads headers only if searches would stay the same.
+func OnlyRepeats(ctx context.Context, r *Reader, made *CorrectionRecord, undone map[[16]byte]bool, read HeaderReader) (repeats bool, err error) {
+	if _, edits := findAttribute(made.Attributes, dicom.EditsTag); edits || made.Ahead || made.item != nil || made.Kind == MergePatient || made.Kind >= MoveSeries {
+		return false, nil
+	}
+	var left []byte
+	var objects []contributor
+	err = r.read(ctx, func(v *view) error {
+		list, err := v.rulings().of(made.target())
+		if left, repeats = ownValues(made, list, undone); repeats && len(left) > 0 && err == nil {
+			objects, repeats, err = v.receivedWith(made, left)
+		}
+		return err
+	})
+	for i := 0; i < len(objects) && repeats && err == nil; i++ {
+		var c CompleteStudy
+		c, err = read(objects[i].Located)
+		repeats = hasValues(c.PatientAttributes, c.StudyAttributes, c.SeriesAttributes, left)
+	}
+	return repeats && err == nil, err
+}
+
+// ownValues returns the values that only made sets, among the corrections in force of its target. ok is false if
+// an earlier value would come back. It is also false if the earlier correction can only be undone after made.
+func ownValues(made *CorrectionRecord, list []*CorrectionRecord, undone map[[16]byte]bool) (left []byte, ok bool) {
+	_, left = splitBy(made.values(), nil)
+	for i, c := range slices.Backward(list) {
+		if c.Kind != made.Kind || c.ID == made.ID || undone[c.ID] {
+			continue
+		}
+		shared, rest := splitBy(left, c.values())
+		earlier, _ := splitBy(c.values(), left)
+		if c.Kind == MoveStudy || c.Number < made.Number && len(shared) > 0 && (undone != nil || !haveSameValues(shared, earlier) || overtaker(c, list[i+1:]) != nil) {
+			return nil, false
+		}
+		left = rest
+	}
+	return left, true
+}
+
+// hasValues reports whether the attributes of the three levels have some values, blank ones included.
+func hasValues(patient, study, series, values []byte) bool {
+	var own []byte
+	for _, set := range [][]byte{patient, study, series} {
+		shared, _ := splitBy(set, values)
+		own = append(own, shared...)
+	}
+	return haveSameValues(own, values)
+}
+
+// receivedWith reports whether the subject of a correction was received with some values. It then returns the
+// objects whose files the correction changes.
+func (v *view) receivedWith(made *CorrectionRecord, values []byte) (objects []contributor, has bool, err error) {
+	studies := []string{cmp.Or(made.stored, made.Study)}
+	if made.Kind == CorrectPatient {
+		studies = nil
+		_, err = v.eachStudyOf(made.Patient, func(study *studyRow) (bool, error) {
+			studies = append(studies, study.uid)
+			return true, nil
+		})
+	}
+	for _, uid := range studies {
+		was, err1 := v.rulings().original(appendStudyTarget(nil, uid))
+		series, err2 := v.rulings().original(appendSeriesTarget(nil, seriesName{uid, made.Series}))
+		was, series = cmp.Or(was, &original{}), cmp.Or(series, &original{})
+		if err := firstError(err1, err2); err != nil || !hasValues(was.patientSet, was.set, series.set, values) {
+			return nil, false, err
+		}
+		d, err1 := v.description(uid)
+		before, err2 := v.rulings().doubtAfter(uid, noMove)
+		isDoubted, err3 := v.rulings().doubted(uid)
+		if err := firstError(err1, err2, err3); d == nil || err != nil ||
+			made.Kind == CorrectPatient && (was.patient != made.Patient || d.isMoved) ||
+			made.Kind == MoveStudy && (was.patient != made.To || before.Kind != 0 || isDoubted || !haveSameValues(was.patientSet, values)) {
+			return nil, false, err
+		}
+		objects = append(objects, slices.DeleteFunc(d.contributors, func(s contributor) bool {
+			return made.Series == "" && s.isAway || made.Series != "" && made.Series != s.Instance.SeriesInstanceUID
+		})...)
+	}
+	return objects, len(objects) > 0, err
 }
 
 // isSubjectDeleted reports whether the study, the series or a version of a correction was deleted. An

@@ -217,3 +217,56 @@ func (d *description) commands(uid string, header func(contributor) (CompleteStu
 	}
 	return append(list, redescribe{study: uid, stamp: d.stamp, values: now}), nil
 }
+
+// Outdates reports whether the commands of Redescribe change a received value that a correction in force replaces.
+func Outdates(ctx context.Context, r *Reader, commands []Command, c *CorrectionRecord) (outdates bool, err error) {
+	err = r.read(ctx, func(v *view) error {
+		was, err := v.rulings().original(c.target())
+		for _, command := range commands {
+			if now, _ := command.(redescribe); now.series == c.Series && was != nil {
+				before, _ := splitBy(was.set, c.Attributes)
+				after, _ := splitBy(now.values.set, c.Attributes)
+				outdates = !haveSameValues(before, after) || c.Kind == MoveStudy && !haveSameValues(was.patientSet, now.values.patientSet)
+			}
+		}
+		return err
+	})
+	return outdates, err
+}
+
+// splitBy returns the attributes of set that other has too, and the rest. Neither has the character set.
+func splitBy(set, other []byte) (shared, rest []byte) {
+	eachAttribute(set, func(a attribute) bool {
+		switch _, has := findAttribute(other, a.tag); {
+		case a.tag == dicom.SpecificCharacterSet:
+		case has:
+			shared = append(shared, a.raw...)
+		default:
+			rest = append(rest, a.raw...)
+		}
+		return true
+	})
+	return shared, rest
+}
+
+// ReceivedFrom returns the received attributes of a study, its patient and its series in one piece, and the
+// versions in it that a sender has stored. Hidden versions count too.
+func ReceivedFrom(ctx context.Context, r *Reader, uid, sender string) (attributes []byte, versions []Located, err error) {
+	err = r.read(ctx, func(v *view) error {
+		d, err := v.description(uid)
+		if d == nil || err != nil {
+			return err
+		}
+		attributes = slices.Concat(d.study.patientSet, d.study.set)
+		return v.eachSeries(uid, "", func(row *seriesRow) (bool, error) {
+			attributes = append(attributes, d.series[row.uid].set...)
+			return true, v.eachVersion(row, func(l Located, _ int32) bool {
+				if l.Instance.Attributes = nil; l.Instance.CallingAE == sender {
+					versions = append(versions, l)
+				}
+				return true
+			})
+		})
+	})
+	return attributes, versions, err
+}

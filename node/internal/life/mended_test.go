@@ -1,6 +1,7 @@
 package life
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -26,6 +27,7 @@ func TestNothingStaysOfAMistake(t *testing.T) {
 			w.rejectTheFirstImage, w.moveTheSeriesOfAnotherExam, w.correctTheSideAtTheScanner,
 			w.importAnOlderStrangersStudy, w.answerWithAKnownPatientsID, w.undoWhatWasReplaced, w.scanHalfNames,
 			w.resendAsAnotherPerson, w.resendAsAnotherPicture, w.resendWithAnOverlay, w.resendOverACuratorsCorrection,
+			w.rejectTheImageOfARule, w.rejectTheImageOfAResend, w.undoWhatChangedNothing, w.rejectAnImageOfARemovedDevice, w.readTwoPeopleWithOneID,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("story %d: %s: %s", i, failed.rule, failed.detail)
@@ -81,6 +83,162 @@ func (w *world) rejectTheFirstImage() {
 	time.Sleep(3 * time.Second)
 	w.wantExam(s.uid, "HIP", p)
 	w.wantRefusal("POST /studies/"+s.uid+"/restore", first, "deleted")
+}
+
+// judgeFirstImage rejects or restores the first series of a study.
+func (w *world) judgeFirstImage(s *study, verb string) {
+	w.do(root, "POST /studies/"+s.uid+"/"+verb, object{"series": s.items[0].series, "code": "113038", "reason": "a wrong entry"})
+}
+
+// wantListed checks the list of studies and the file of the study's last image.
+func (w *world) wantListed(s *study, want, gone string) {
+	file := w.ask(root, "GET /dicom-web/studies/"+s.uid+"/series/"+s.items[len(s.items)-1].series+"/metadata", nil).text
+	file, _, _ = strings.Cut(file, `"04000561"`) // the former values
+	if got := w.listing(s); !strings.Contains(got, want) || strings.Contains(got+file, gone) {
+		fail("queries and files disagree", "want %s and not %s in %s and %s", want, gone, got, file)
+	}
+}
+
+func (w *world) rejectTheImageOfARule() {
+	w.register("OLDCR", hospitals[0])
+	w.do(root, "POST /device-rules", object{"name": "old", "from": "OLDCR", "edits": []object{
+		{"action": "replace", "attribute": "AccessionNumber", "pattern": "^0+"}, {"action": "set", "attribute": "IssuerOfPatientID", "value": hospitals[0]},
+		{"action": "copy", "attribute": "StudyDescription", "from": "ProtocolName"},
+	}})
+	time.Sleep(5 * time.Second)
+	p := w.newcomer("MAPLE", "MIA", "19480708")
+	s := w.newStudy(p, p.home)
+	for _, exam := range [][2]string{{"KNEE", "MAPLE^MIA^WRONG"}, {"HIP", "MAPLE^MIA"}} {
+		file := image(w.newItem(s), description{name: exam[1], born: p.born, sex: p.sex}, p.home)
+		file.SetStrings(dicom.PatientID, "ONLY-OLDCR")
+		file.SetStrings(dicom.IssuerOfPatientID, "MAKER")
+		file.SetStrings(dicom.ProtocolName, exam[0])
+		file.SetStrings(dicom.AccessionNumber, "00"+exam[0]+p.home.id)
+		w.storeAs("OLDCR", file)
+		time.Sleep(5 * time.Second)
+	}
+	w.wantExam(s.uid, "KNEE", p)
+	w.judgeFirstImage(s, "reject")
+	w.wantExam(s.uid, "HIP", p)
+	w.wantListed(s, `"`+hospitals[0]+`"`, "WRONG")
+	w.judgeFirstImage(s, "restore")
+	w.wantExam(s.uid, "KNEE", p)
+
+	w.do(root, "POST /corrections", object{"kind": "study correct", "study": s.uid, "values": object{"StudyDescription": "CHECKED"}, "why": "checked"})
+	w.judgeFirstImage(s, "reject")
+	w.wantListed(s, `"HIP`+p.home.id, `"KNEE`)
+	w.wantListed(s, "CHECKED", "MAKER")
+
+	w.do(root, "DELETE /device-rules/old", nil)
+	w.judgeFirstImage(s, "restore")
+	w.wantListed(s, "KNEE"+p.home.id, "MAKER")
+}
+
+func (w *world) rejectTheImageOfAResend() {
+	p := w.newcomer("PINE", "PIA", "19590910")
+	s := w.scanKneeAndHip(p)
+	file := image(s.items[0], description{name: "PINE^PIA^WRONG", born: p.born, sex: p.sex}, p.home)
+	file.SetStrings(dicom.StudyDescription, "ANKLE")
+	file.SetStrings(dicom.AccessionNumber, "KNEE"+p.home.id)
+	w.storeAs(p.home.issuer, file)
+	time.Sleep(10 * time.Second)
+	for range 2 {
+		w.wantListed(s, "ANKLE", `"HIP"`)
+		w.wantListed(s, "PINE^PIA^WRONG", `"PINE^PIA"`)
+		w.judgeFirstImage(s, "reject")
+		w.wantExam(s.uid, "HIP", p)
+		w.wantListed(s, `"HIP"`, "ANKLE")
+		w.wantListed(s, `"PINE^PIA"`, "WRONG")
+		w.judgeFirstImage(s, "restore")
+	}
+}
+
+func (w *world) undoWhatChangedNothing() {
+	p := w.newcomer("YEW", "YARA", "19660708")
+	s := w.scanKneeAndHip(p)
+	correct := func(request object) int {
+		request["why"] = "a mistake"
+		return int(w.do(root, "POST /corrections", request)["number"].(float64))
+	}
+	ofStudy := func(values object) object { return object{"kind": "study correct", "study": s.uid, "values": values} }
+	refuse := func(number int) {
+		w.wantRefusal(fmt.Sprint("POST /corrections/", number, "/undo"), object{"why": "a mistake"}, "would change nothing")
+	}
+	w.undo(correct(ofStudy(object{"StudyDescription": "KNEE"}))) // the second file goes back to HIP
+	correct(ofStudy(object{"StudyDescription": "TWICE"}))
+	w.undo(correct(ofStudy(object{"StudyDescription": "TWICE"})))
+	w.wantExam(s.uid, "KNEE", p)
+	both := correct(ofStudy(object{"StudyID": "1", "StudyDescription": "X"}))
+	one := correct(ofStudy(object{"StudyID": "1"}))
+	refuse(one)
+	w.undo(both)
+	w.undo(one)
+	refuse(correct(ofStudy(object{"StudyDate": s.date})))
+	refuse(correct(object{"kind": "series correct", "study": s.uid, "series": s.items[0].series, "values": object{"SeriesDescription": s.items[0].token}}))
+	refuse(correct(object{"kind": "patient correct", "patient": p.home.String(), "values": object{"PatientName": p.name()}}))
+	refuse(correct(object{"kind": "study move", "study": s.uid, "to": p.home.String()}))
+}
+
+func (w *world) rejectAnImageOfARemovedDevice() {
+	w.do(root, "POST /ae", object{"title": "KIEV", "issuer": hospitals[0], "from": []string{"127.0.0.1"}, "character_set": "ISO_IR 144"})
+	var studies []*study
+	for _, name := range []string{"Иванова^Ольга", "BIRCH^BERTA"} {
+		p := w.newcomer("BIRCH", "BERTA", "19470809")
+		s := w.newStudy(p, p.home)
+		for _, exam := range []string{"Колено", "Таз"} {
+			file := image(w.newItem(s), description{name: name, born: p.born, sex: p.sex}, p.home)
+			file.SetStrings(dicom.PatientID, "KIEV"+p.home.id)
+			file.SetStrings(dicom.StudyDescription, exam)
+			must(0, file.SetCharset("ISO_IR 144"))
+			file.Remove(dicom.SpecificCharacterSet)
+			w.storeAs("KIEV", file)
+			w.settle(w.desk)
+		}
+		studies = append(studies, s)
+	}
+	w.do(root, "DELETE /ae/KIEV", nil)
+	for i, s := range studies {
+		for _, step := range [][2]string{{"reject", "Таз"}, {"restore", "Колено"}} {
+			w.judgeFirstImage(s, step[0])
+			if got := w.listing(s); !strings.Contains(got, step[1]) || i == 0 && !strings.Contains(got, "Иванова^Ольга") {
+				fail(lost, "after the %s, the study is %s", step[0], got)
+			}
+		}
+	}
+}
+
+func (w *world) readTwoPeopleWithOneID() {
+	var tags []string
+	var first *study
+	for i, name := range []string{"ELDER^RALF", "ASPEN^ROSA"} {
+		p := w.newcomer("ELDER", "RALF", fmt.Sprint(19400102+i*300000))
+		s, issuer := w.newStudy(p, p.home), fmt.Sprint("FAR", i)
+		file := image(w.newItem(s), description{name: name, born: p.born}, p.home)
+		file.SetStrings(dicom.PatientID, "6002")
+		w.register("VISITOR", issuer)
+		w.storeAs("VISITOR", file)
+		w.settle(w.desk)
+		first = cmp.Or(first, s)
+		for _, path := range []string{"", "/metadata"} {
+			tags = append(tags, w.ask(root, "GET /dicom-web/studies/"+first.uid+path, nil).header.Get("ETag"))
+		}
+	}
+	if tags[0] == tags[2] || tags[1] == tags[3] {
+		fail("a study is filed under another person", "a cache keeps the answers without an issuer: %q", tags)
+	}
+	series := first.items[0].series
+	for _, path := range []string{
+		"/studies/" + first.uid, "/studies/" + first.uid + "/metadata", "/series?SeriesInstanceUID=" + series,
+		"/wado?requestType=WADO&contentType=application/dicom&studyUID=" + first.uid + "&seriesUID=" + series + "&objectUID=" + series + ".1",
+	} {
+		if a := w.ask(root, "GET /dicom-web"+path, nil); !strings.Contains(a.text, "FAR0") {
+			fail("a study is filed under another person", "%s names no issuer: %d %q", path, a.code, a.text)
+		}
+	}
+	w.register("VISITOR", "")
+	if got := w.find("VISITOR", patientFind, dicom.QueryRetrieveLevel, "PATIENT", dicom.PatientID, "6002"); strings.Count(strings.Join(got, ""), "FAR") != 2 {
+		fail("a study is filed under another person", "a query gets %q", got)
+	}
 }
 
 func (w *world) moveTheSeriesOfAnotherExam() {
