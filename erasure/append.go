@@ -51,7 +51,7 @@ func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 	a := &Append{store: s, ctx: ctx, order: s.partners(study), own: s.beginOwn(), degraded: s.cfg.Ack.Degraded}
 	a.parcels.send = a.send
 	if len(a.order) > 0 {
-		a.partner = s.startPartner(ctx, a.order[0])
+		a.partner = s.startPartner(ctx, a.order[0], link.ClassBulk)
 		a.partner.mayLag = true
 	}
 	return a
@@ -152,6 +152,7 @@ type replication struct {
 	waiting []place.Node // of these, who was not asked yet
 	again   []place.Node // of these, whose connection failed and who may be asked once more
 	running map[place.NodeID]*attempt
+	silent  []*attempt // sent again, and no longer in running; see reroute
 	results chan partnerResult
 
 	lastStart time.Time // of the newest attempt
@@ -161,8 +162,8 @@ type replication struct {
 }
 
 type partnerResult struct {
-	node place.Node
-	err  error
+	*partner
+	err error
 }
 
 // settle waits for the first partner, asks the next whenever one fails or is slow, and decides by the
@@ -175,7 +176,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 	cfg := r.store.cfg.Ack
 	self := r.store.cfg.Self
 	acked := Acked{Holders: []place.NodeID{self}}
-	r.results = make(chan partnerResult, len(order)+1)
+	r.results = make(chan partnerResult, 2*len(order)+1)
 	r.order, r.waiting = order, slices.Clone(order)
 	r.running = map[place.NodeID]*attempt{}
 	defer r.dropSlow()
@@ -193,7 +194,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		r.waiting = r.waiting[1:]
 		r.follow(first)
 		go func() { // ends when the partner does: it answers or is abandoned
-			r.results <- partnerResult{node: first.node, err: first.wait()}
+			r.results <- partnerResult{partner: first, err: first.wait()}
 		}()
 	}
 	left := cfg.Wait - cfg.Wait/answerShare - r.store.cfg.Now().Sub(r.began)
@@ -218,7 +219,11 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		}
 		select {
 		case res := <-r.results:
-			if wasOutrun := r.end(res.node.ID); wasOutrun && res.err != nil {
+			if slices.ContainsFunc(r.silent, func(a *attempt) bool { return a.partner == res.partner }) {
+				if res.err != nil {
+					continue
+				}
+			} else if wasOutrun := r.end(res.node.ID); wasOutrun && res.err != nil {
 				r.again = append(r.again, res.node)
 				continue
 			}
@@ -233,7 +238,9 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				}
 				continue
 			}
-			acked.Holders = append(acked.Holders, res.node.ID)
+			if !slices.Contains(acked.Holders, res.node.ID) {
+				acked.Holders = append(acked.Holders, res.node.ID)
+			}
 			if res.node.Site != r.store.cfg.Site || !r.store.otherSites() {
 				return acked, nil
 			}
@@ -247,6 +254,9 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				r.dropOutrun()
 				r.hedge()
 			}
+			if cfg.Wait > rerouteAfter && r.store.cfg.Now().Sub(r.began) >= rerouteAfter && len(r.moving(rerouteAfter)) == 0 {
+				r.reroute()
+			}
 			slow.Reset(cfg.SecondAfter)
 		case <-pause.C:
 			r.askAgain()
@@ -257,10 +267,13 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		case <-deadline.C:
 			switch result, err := r.decide(acked, sameSite); {
 			case err != nil && r.isUnderWay():
-				anew -= cfg.Wait / answerShare
+				if len(r.moving(cfg.Wait)) == 0 { // the time on the line does not count
+					anew -= cfg.Wait / answerShare
+				}
 				deadline.Reset(cfg.Wait / answerShare)
 			case err != nil && anew > 0 && r.reroute():
 				deadline.Reset(anew)
+				anew = 0
 			default:
 				return result, err
 			}
@@ -293,22 +306,24 @@ func (r *replication) askAgain() {
 	r.waiting, r.again = slices.Concat(r.waiting, r.again), nil
 }
 
-// reroute sends the silent copies again if their holders answer the link, and reports whether any
-// does. The route of such a copy has broken, and finding another one has used up the wait. It does
-// that only once.
+// reroute sends the silent copies again if their holders answer the link, because the route of such a
+// copy may have broken. The first copy goes on, because the holder's disk may only be slow. reroute
+// acts only once, and reports whether it has.
 func (r *replication) reroute() bool {
 	answers := r.store.cfg.Answers
 	if r.rerouted || answers == nil {
-		return false
+		return r.rerouted
 	}
-	for id, a := range r.running {
-		if answers(id) {
-			r.store.dropStreams(id)
-			a.isOutrun, r.rerouted = true, true
-			a.cancel()
+	r.rerouted = slices.ContainsFunc(r.again, func(n place.Node) bool { return answers(n.ID) })
+	for _, n := range r.order {
+		a := r.running[n.ID]
+		if a == nil || !answers(n.ID) {
+			continue
 		}
+		r.store.dropStreams(n.ID)
+		r.rerouted, r.silent = true, append(r.silent, a)
+		r.start(n)
 	}
-	r.rerouted = r.rerouted || slices.ContainsFunc(r.again, func(n place.Node) bool { return answers(n.ID) })
 	return r.rerouted
 }
 
@@ -359,7 +374,7 @@ func (r *replication) start(node place.Node) {
 	if r.rerouted { // only QUIC changes its route, and a blocked TCP connection stays open for long
 		class = link.ClassShard
 	}
-	r.feed(r.store.startPartnerOn(r.ctx, node, class))
+	r.feed(r.store.startPartner(r.ctx, node, class))
 }
 
 // feed gives a partner what it lacks of the committed instance.
@@ -367,7 +382,7 @@ func (r *replication) feed(p *partner) {
 	p.isPatient = true
 	r.follow(p)
 	go func() { // ends with the copy, which the append's context and the partner's deadlines bound
-		r.results <- partnerResult{node: p.node, err: r.copy(p)}
+		r.results <- partnerResult{partner: p, err: r.copy(p)}
 	}()
 }
 

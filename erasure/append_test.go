@@ -568,7 +568,7 @@ func TestHolderRefusesAlteredObject(t *testing.T) {
 		"size":     func(size int64, sum uint32) (int64, uint32) { return size + 1, sum },
 	} {
 		data, key, note := testObject(10_000)
-		p := m.nodes[0].startPartner(context.Background(), m.nodes[1].node)
+		p := m.nodes[0].startPartner(context.Background(), m.nodes[1].node, link.ClassBulk)
 		whole := newParcel()
 		whole.data = append(whole.data, data...)
 		p.write(whole)

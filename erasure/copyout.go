@@ -8,6 +8,7 @@ import (
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/raft/link"
 )
 
 // CopyOut copies an object of this node's journal, with its note, into that of a node at another site, and returns whose: what was acknowledged on
@@ -38,7 +39,7 @@ func (s *Store) copyTo(ctx context.Context, node place.Node, key journal.Key, no
 		return fmt.Errorf("read own journal: %w", err)
 	}
 	defer object.Close()
-	p, sum := s.startPartner(ctx, node), crc32.New(castagnoli)
+	p, sum := s.startPartner(ctx, node, link.ClassBulk), crc32.New(castagnoli)
 	if err := p.copy(object, sum); err != nil {
 		return err
 	}

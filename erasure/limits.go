@@ -30,6 +30,8 @@ const (
 	answerShare = 20
 	// answerMax bounds the time until a sender hears, when a copy waits for a new route (P2).
 	answerMax = 4500 * time.Millisecond
+	// rerouteAfter is how long copies may be silent before they are sent again, if Ack.Wait is longer.
+	rerouteAfter = 2 * time.Second
 	// localCommitMax bounds the wait for this node's own disk; beyond it the sender is told to retry (P2:
 	// no single fault delays a response by more than 5 s, the wait for a partner included).
 	localCommitMax = 3 * time.Second

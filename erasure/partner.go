@@ -77,11 +77,7 @@ type partnerMessage struct {
 	parcel *parcel // that has data, when op is opData
 }
 
-func (s *Store) startPartner(ctx context.Context, node place.Node) *partner {
-	return s.startPartnerOn(ctx, node, link.ClassBulk)
-}
-
-func (s *Store) startPartnerOn(ctx context.Context, node place.Node, class link.Class) *partner {
+func (s *Store) startPartner(ctx context.Context, node place.Node, class link.Class) *partner {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &partner{
 		node: node, class: class, store: s, cancel: cancel, isBulk: flow.ClassOf(ctx) == flow.Background,

@@ -76,8 +76,11 @@ func (r *replication) follow(p *partner) {
 }
 
 // dropSlow frees the line of the copies out of the journal that still move when the sender has its
-// answer. The first copy goes on, because nothing more is read for it.
+// answer. The first copy goes on, because nothing more is read for it. Copies that were sent again end.
 func (r *replication) dropSlow() {
+	for _, a := range r.silent {
+		a.cancel()
+	}
 	for _, a := range r.moving(r.store.cfg.Ack.Wait) {
 		if a.isPatient {
 			a.cancel()

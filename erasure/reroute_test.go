@@ -16,6 +16,8 @@ func TestSilentCopyIsSentAgainOnAnotherRoute(t *testing.T) {
 		want         error
 	}{
 		"TCP is blocked":        {blocksTCP, true, 2 * time.Second, 3 * time.Second, nil},
+		"the wait is 4.5 s":     {blocksTCP, true, 4500 * time.Millisecond, 3 * time.Second, nil},
+		"the wait is a minute":  {blocksTCP, true, time.Minute, 3 * time.Second, nil},
 		"the nodes are gone":    {stalls, false, 2 * time.Second, 2 * time.Second, ErrNoPartner},
 		"their disks stall":     {stalls, true, 2 * time.Second, 4 * time.Second, ErrNoPartner},
 		"the wait is long, too": {stalls, true, 4 * time.Second, 5 * time.Second, ErrNoPartner},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"osteon/erasure/journal"
+	"osteon/raft/link"
 )
 
 // A resend can replace a journal record by one in another form while the first store still looks
@@ -23,7 +24,7 @@ func TestLaterPartnerTakesAReplacedRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := replication{store: own.Store, ctx: t.Context(), key: key, size: int64(len(first)), sum: checksum(first)}
-	if err := r.copy(own.startPartner(t.Context(), other.node)); err != nil {
+	if err := r.copy(own.startPartner(t.Context(), other.node, link.ClassBulk)); err != nil {
 		t.Fatal(err)
 	}
 	object, err := other.journal.OpenObject(key)
