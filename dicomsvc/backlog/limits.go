@@ -60,14 +60,13 @@ const (
 	copyOutAtOnce = 8
 	copyOutSmall  = 64 << 10
 	copyOutLarge  = 4 * copyOutSmall
-	// copyOutMax bounds how long other offers wait for that, copyOutAgain is when it is tried again after nobody took anything, and copyOutPatience how long
-	// after the ring could not be reached what is spooled waits for another site.
-	copyOutMax      = 20 * time.Second
-	copyOutAgain    = time.Second
+	// copyOutMax bounds how long other offers wait for that, and copyOutAgain is when it is tried again after nobody took anything.
+	copyOutMax   = 20 * time.Second
+	copyOutAgain = time.Second
+	// copyOutPatience is how long spooled instances wait for another site while the ring answers, and
+	// copyOutDown how long if that site seems to be down. A sender who awaits the catalog outlasts the latter.
 	copyOutPatience = 30 * time.Second
-	// An offer that took offerLate may have waited for the end of a cut: what is spooled waits copyOutLate then.
-	offerLate   = time.Second
-	copyOutLate = 5 * time.Second
+	copyOutDown     = 2 * time.Second
 )
 
 // catchUpMax is how long an offer of spooled instances waits to hear whether the ring can be reached.

@@ -163,6 +163,9 @@ func (q *Queue) offerLoop(ctx context.Context) {
 		case <-time.After(min(pause, pause-q.cfg.Now().Sub(offered))):
 		}
 		q.prune(ctx)
+		if !q.alone.since.IsZero() && q.cfg.Now().Sub(q.alone.looked).Abs() > offerTimeout && q.seesOtherSite() {
+			q.alone = aloneSpell{} // the site is back, and nothing waits for it
+		}
 		err := q.offer(ctx)
 		switch {
 		case err == nil && q.awaited.Swap(false):
@@ -172,7 +175,6 @@ func (q *Queue) offerLoop(ctx context.Context) {
 		case errors.Is(err, errSitesAwaited):
 			pause, err = copyOutAgain, nil
 		case ctx.Err() == nil:
-			q.awaitSites(copyOutPatience)
 			q.cfg.Log.Warn("adding instances to the catalog failed; retrying", "waiting", q.pending.size(), "err", err)
 			pause = min(2*pause, offerRetryMax)
 		}
@@ -226,12 +228,11 @@ func (q *Queue) offer(ctx context.Context) error {
 		var items []catalog.AddItem
 		var settled []catalog.VersionID
 		var unread []error
-		caughtUp := sync.OnceValue(func() bool { return q.cfg.Ring.TryCatchUp(ctx, catchUpMax) })
+		caughtUp := sync.OnceValue(func() bool { return q.reachesRing(ctx) })
 		for _, v := range versions {
 			item, err := q.wanting(ctx, v)
 			if err == nil && item != nil && isEarly(item) {
 				if !caughtUp() {
-					q.awaitSites(copyOutPatience)
 					q.pending.postpone(v, q.cfg.Now().Add(copyOutAgain))
 					continue
 				}
@@ -275,27 +276,34 @@ func (q *Queue) offer(ctx context.Context) error {
 	}
 }
 
-// copyOut brings what is spooled to a second site before the ring hears of it, and returns what to offer now. A node that was cut off a moment
-// ago may hear of the ring before it hears of all nodes: what no other site takes then waits. Later it is offered all the same, and the ring has it sealed.
+// An aloneSpell is a time in which no other site takes what is spooled here. The zero value is none.
+type aloneSpell struct {
+	since  time.Time // the ring has answered since then
+	looked time.Time // when an instance last found no other site
+	wasCut bool      // this node did not reach the ring before since
+}
+
+// copyOut brings what is spooled to a second site before the ring hears of it, and returns what to offer
+// now. An instance stays at one site only after the ring has answered for a while in which no other site
+// took it. So it does not matter when or how a cut ends. The while passes once for each aloneSpell.
 func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.AddItem {
 	spooled := func(it catalog.AddItem) bool { return it.Spooled }
 	if !slices.ContainsFunc(items, spooled) || plant.Is(plant.IslandOfferedEarly) {
 		return items
 	}
-	if q.cfg.Ring.Standing().Behind > 0 { // the cut may end before this node's first offer has failed
-		q.awaitSites(copyOutPatience)
-	}
 	if rest := q.copyOutAt.Sub(q.cfg.Now()); rest <= 0 || rest > copyOutAgain { // later than it can be: the clock was ahead
 		q.copySpooled(ctx, items)
 	}
 	if !slices.ContainsFunc(items, spooled) {
+		q.alone = aloneSpell{}
 		return items
 	}
-	if !q.cfg.Ring.TryCatchUp(ctx, catchUpMax) { // an offer now might reach the ring at the moment in which other sites do
-		q.awaitSites(copyOutPatience)
-	}
+	q.reachesRing(ctx)
 	now := q.cfg.Now()
-	if left := q.sitesAwaited.Sub(now); left <= 0 || left > copyOutPatience { // longer than it can be: the clock was ahead
+	if q.alone.looked = now; q.alone.since.IsZero() {
+		q.alone.since = now
+	}
+	if now.Sub(q.alone.since).Abs() >= q.patience() {
 		return items
 	}
 	return slices.DeleteFunc(items, func(it catalog.AddItem) bool {
@@ -306,11 +314,37 @@ func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.
 	})
 }
 
-// awaitSites has what is spooled wait for another site for so long at least: this node was cut off until now, and hears of others one by one.
-func (q *Queue) awaitSites(patience time.Duration) {
-	if until := q.cfg.Now().Add(patience); until.After(q.sitesAwaited) {
-		q.sitesAwaited = until
+// reachesRing catches up with the ring. If this node is cut off, or was until now, the wait for
+// another site begins again.
+func (q *Queue) reachesRing(ctx context.Context) bool {
+	wasBehind, reaches := q.cfg.Ring.Standing().Behind > 0, q.cfg.Ring.TryCatchUp(ctx, catchUpMax)
+	if now := q.cfg.Now(); wasBehind || !reaches {
+		q.alone = aloneSpell{since: now, looked: now, wasCut: true}
 	}
+	return reaches
+}
+
+// patience returns how long an aloneSpell holds offers back. Gossip is slow to notice the end of a cut,
+// so its word that no other site is up counts only if this node has kept the ring. With more than
+// two sites, the ring's quorum itself shows that another one is up.
+func (q *Queue) patience() time.Duration {
+	sites := map[place.SiteID]bool{}
+	for _, n := range q.cfg.Ring.Nodes() {
+		if n.Data {
+			sites[n.Site] = true
+		}
+	}
+	if q.alone.wasCut || len(sites) > 2 || q.seesOtherSite() {
+		return copyOutPatience
+	}
+	return copyOutDown
+}
+
+// seesOtherSite reports whether gossip knows a live node with room at another site.
+func (q *Queue) seesOtherSite() bool {
+	return slices.ContainsFunc(q.cfg.Ring.Nodes(), func(n place.Node) bool {
+		return n.Data && n.Live && n.Free != place.NoRoom && !q.onOneSite([]place.NodeID{q.cfg.Ring.Self(), n.ID})
+	})
 }
 
 // copySpooled copies those of items that are spooled to another site, and says in them which node has them now.
@@ -380,12 +414,6 @@ func (q *Queue) offerItems(ctx context.Context, items []catalog.AddItem, looked 
 func (q *Queue) proposeItems(ctx context.Context, items []catalog.AddItem) error {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
-	began := q.cfg.Now()
-	defer func() {
-		if q.cfg.Now().Sub(began) >= offerLate { // it waited for the ring, that is
-			q.awaitSites(copyOutLate)
-		}
-	}()
 	results, index, err := q.catalog.Do(ctx, q.cfg.Ring.AsNode(), catalog.Add{Items: items})
 	if err != nil {
 		return err

@@ -44,8 +44,8 @@ type Queue struct {
 	retired  atomic.Bool
 	awaited  atomic.Bool // a sender has waited for the catalog since the last offer
 
-	sitesAwaited time.Time // until then what is spooled waits for another site; of offerLoop
-	copyOutAt    time.Time // before then no other site takes what is spooled; of offerLoop
+	alone     aloneSpell // of offerLoop
+	copyOutAt time.Time  // before then no other site takes what is spooled; of offerLoop
 
 	deletions struct {
 		sync.Mutex
