@@ -20,6 +20,7 @@ func (a *Archive) sealConfig() seal.Config {
 		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: a.commitments,
 		Compressor: a.compressor,
 		Endangered: a.repairer.IsEndangered, Unrepairable: a.scrubber.IsUnrepairable,
+		Awaited:    a.repairer.TakeReseals,
 		LostShards: func() int { return a.repairer.Status().Awaited },
 		Now:        a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
 	}
@@ -35,6 +36,7 @@ func (a *Archive) warmerConfig() seal.WarmerConfig {
 func (a *Archive) repairConfig() repair.Config {
 	return repair.Config{
 		Policy: a.cfg.Repair, Ring: a.ring, Catalog: a.catalog, Store: a.store, Local: a.cfg.Local,
+		Unreadable:  func(p *catalog.Pack) bool { return a.sealer.CannotRead(p) },
 		ResealAfter: a.cfg.Seal.Anew, Now: a.cfg.Now, Log: a.cfg.Log,
 	}
 }

@@ -67,6 +67,7 @@ type Status struct {
 	NoRoom      int   `json:"no_room,omitempty"`
 	NoRoomBytes int64 `json:"no_room_bytes,omitempty"`
 	// Unmendable shards are to be made at this node, which found too little of the others that is good and within reach. It tries again.
+	// They include the packs that this node cannot read for a reseal that a drain awaits.
 	Unmendable      int   `json:"unmendable,omitempty"`
 	UnmendableBytes int64 `json:"unmendable_bytes,omitempty"`
 	// Awaited shards are lost and are made again first: nothing that only moves does so until then. AwaitedAt is the node that is to make most of them.
@@ -101,7 +102,7 @@ type Status struct {
 	Rate float64 `json:"rate"`
 }
 
-// Config is what a Repairer needs. Only Local may be nil.
+// Config is what a Repairer needs. Only Local and Unreadable may be nil.
 type Config struct {
 	Policy  Policy
 	Ring    *cluster.View
@@ -109,6 +110,8 @@ type Config struct {
 	Store   *erasure.Store
 	// Local records which shards this node holds, and which nodes have been away for long.
 	Local *local.DB
+	// Unreadable reports whether this node is to reseal a pack, and has failed to read it.
+	Unreadable func(*catalog.Pack) bool
 	// ResealAfter is seal.Policy.Anew. It only serves to fill in Status.AnewFrom.
 	ResealAfter time.Duration
 
@@ -145,6 +148,7 @@ type Repairer struct {
 	status     Status
 	progressAt time.Time                   // when status.Shards last changed
 	studies    map[string]bool             // unsealed ones with a copy too few
+	reseals    []string                    // see TakeReseals
 	surveyed   map[place.NodeID]place.Node // the nodes at the start of the last survey
 	spreads    bool                        // that survey found moves that make packs safer
 }
@@ -193,6 +197,15 @@ func (r *Repairer) IsEndangered(study string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.studies[study]
+}
+
+// TakeReseals returns the studies that the last survey found to need a reseal before a node or a disk
+// is empty. It returns them only once. In a large archive, each survey finds another part of them.
+func (r *Repairer) TakeReseals() (studies []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	studies, r.reseals = r.reseals, nil
+	return studies
 }
 
 // Run surveys the packs and rebuilds the shards that belong on this node, until ctx ends.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"osteon/dicomsvc/seal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/erasure/room"
 	"osteon/raft/catalog"
 )
 
@@ -42,6 +44,12 @@ func withoutLimits(nodes []place.Node) []place.Node {
 func (v *ringView) blocksReseals(want place.Survive) bool {
 	plan, err := place.Choose(v.nodes, want, nil)
 	return err == nil && !v.reserve.Fits(v.nodes, plan)
+}
+
+// hasRoomToReseal reports whether a new pack outside the reserve would keep the promise of p.
+func (v *ringView) hasRoomToReseal(p *catalog.Pack, want place.Survive) bool {
+	plan, err := place.Choose(room.Placeable(v.takers(p)), want, nil)
+	return err == nil && plan.Survives.Meets(seal.Promise(p, v.nodes, want))
 }
 
 // worthwhile drops each move that gives a node a second shard of p, unless the pack then survives

@@ -244,3 +244,30 @@ func TestASampledSurveyNoticesAStall(t *testing.T) {
 		now = now.Add(repairStall / 2)
 	}
 }
+
+// A drain's reseals need no search of the archive, however few packs are left.
+func TestSurveyFindsTheResealsOfADrainWithoutReadingTheArchive(t *testing.T) {
+	s := newSurveyed(t)
+	s.ring = ringOf(1, 1, 1, 1)
+	s.self, s.sampler.most = s.ring[1].ID, 8
+	s.seal(20, s.ring)
+	s.ring[3].Draining, s.ring[3].Cordoned = true, true
+	var rows [2]int64
+	for i, more := range []int{30, 170} {
+		s.seal(more, s.ring[:3])
+		found := map[string]bool{}
+		for range 3 {
+			_, read := s.run()
+			rows[i] += read
+			for _, study := range s.TakeReseals() {
+				found[study] = true
+			}
+		}
+		if len(found) != 20 {
+			t.Errorf("three surveys of 8 packs found %d of 20 studies", len(found))
+		}
+	}
+	if rows[1] > rows[0]+20 {
+		t.Errorf("rows read with 30 and with 200 other packs: %v", rows)
+	}
+}

@@ -171,6 +171,8 @@ type tally struct {
 	weak *seal.Survey
 
 	blocksReseals bool
+	isEmptying    bool
+	reseals       []string // see Repairer.TakeReseals
 
 	status  *Status
 	jobs    []repairJob
@@ -189,9 +191,11 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 	r, v, status := t.r, t.v, t.status
 	layout, packs := seal.LayoutOf(p), int(weight.Packs)
 	plan := r.plan(p, v)
-	if anew, err := t.weak.IsWeak(ctx, p, layout); err != nil {
+	anew, err := t.weak.IsWeak(ctx, p, layout)
+	if err != nil {
 		return err
-	} else if anew && plan.margin+v.mayReturn(p.Placement) >= 0 { // no reseal mends a pack that is lost for good
+	}
+	if anew = anew && plan.margin+v.mayReturn(p.Placement) >= 0; anew { // no reseal mends a pack that is lost for good
 		status.Weak += packs
 		status.WeakBytes += weight.ReceivedBytes()
 		if t.blocksReseals {
@@ -205,13 +209,23 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 	status.Shards += packs * plan.away
 	status.Bytes += int64(plan.away) * weight.ShardBytes
 	stuck := max(0, plan.away-len(plan.moves))
+	resealed := 0 // shards that leave by a reseal
 	if stuck > 0 {
-		if anew, err := t.weak.LeavesByReseal(ctx, p); err != nil {
+		leaves, err := t.weak.LeavesByReseal(ctx, p, v.takers(p))
+		switch anew = anew || leaves; {
+		case err != nil:
 			return err
-		} else if anew && t.blocksReseals {
+		case leaves && t.blocksReseals && !v.hasRoomToReseal(p, t.want):
 			plan.cramped = stuck
-		} else if anew {
-			stuck, plan.cramped = 0, 0
+		case leaves:
+			resealed, stuck, plan.cramped = stuck, 0, 0
+		}
+	}
+	if anew && t.isEmptying {
+		t.reseals = append(t.reseals, p.Study)
+		if r.cfg.Unreadable != nil && r.cfg.Unreadable(p) {
+			status.Unmendable += packs * max(1, resealed)
+			status.UnmendableBytes += int64(max(1, resealed)) * weight.ShardBytes
 		}
 	}
 	status.Stuck += packs * stuck
@@ -303,7 +317,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 	}
 	r.sampler.next()
 	t := &tally{r: r, v: &v, want: want, weak: weak, status: &status, wanted: map[int]int64{}, blocksReseals: v.blocksReseals(want)}
-	t.betters, t.lost = seal.LayoutCache{}, map[place.NodeID]int{}
+	t.betters, t.lost, t.isEmptying = seal.LayoutCache{}, map[place.NodeID]int{}, place.IsEmptying(v.nodes)
 	err = r.eachTroubled(ctx, &v, weak, func(p *catalog.Pack, weight catalog.PackTotals) error {
 		return t.add(ctx, p, weight)
 	})
@@ -365,7 +379,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 		status.MostWeakBytes = status.WeakBytes // what was done before a node came or went says nothing of the time from then on
 	}
 	status.LevelSince, status.MostLevelBytes = lasting(status.LevelBytes, status.Level, r.status.LevelSince, r.status.MostLevelBytes, v.now)
-	r.status, r.studies = status, studies
+	r.status, r.studies, r.reseals = status, studies, t.reseals
 	r.mu.Unlock()
 	return jobs, status.Shards+status.Resting+status.Weak+status.Level+status.NoRoom+len(jobs)+len(studies) > 0, nil
 }

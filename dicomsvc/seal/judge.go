@@ -17,8 +17,9 @@ type renewal struct {
 	why   string
 	lazy  bool // it saves space, no more
 	lost  bool // the old pack cannot be read; journals have its instances
-	// leaves is set if the reseal only empties a node or a disk.
-	leaves bool
+	// leaves is set if the reseal only empties a node or a disk. Any pack that meets promise will do then.
+	leaves  bool
+	promise place.Survive
 
 	reserve room.Reserve // what the new pack must leave; nil if it counts as a new study's
 
@@ -28,6 +29,15 @@ type renewal struct {
 	dense       bool
 	gainMin     int
 	bytesBefore int64
+}
+
+// accepts reports whether a pack of the plan is worth the reseal. The plan lacks the nodes that are
+// full, or that did not take their shard.
+func (r *renewal) accepts(plan place.Plan) bool {
+	if r.leaves {
+		return plan.Survives.Meets(r.promise)
+	}
+	return plan.Geometry == r.plan.Geometry && plan.Survives.Meets(r.plan.Survives)
 }
 
 // narrow is place.Narrow within the bound of a renewal, which may be nil.
@@ -47,7 +57,8 @@ type resealJudge struct {
 	bytes int64         // the most that one pack takes, counted as received
 	hold  bool          // reseals that only save space must wait, because they would make backups stale
 
-	lowered bool // an admin has lowered the floor for a time
+	reserve room.Reserve // what repair leaves free; only set while a node or a disk is emptied
+	lowered bool         // an admin has lowered the floor for a time
 }
 
 // due returns what to do for the packs of a study; nil when they are best left as they are.
@@ -73,8 +84,8 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 	}
 	if r.lazy && j.floor == "" {
 		for i := range packs {
-			if j.leavesByReseal(&packs[i].Pack) {
-				leaving := &renewal{packs: []place.PackID{packs[i].ID}, plan: j.plan, leaves: true}
+			if p := &packs[i].Pack; j.leavesByReseal(p, j.reserve.Limit(j.nodes, p.StreamBytes/int64(max(1, p.Geometry.K)))) {
+				leaving := &renewal{packs: []place.PackID{p.ID}, plan: j.plan, leaves: true, promise: Promise(p, j.nodes, j.plan.Wanted)}
 				leaving.why = "a move of its shard off a node or a disk would weaken it"
 				return leaving
 			}
@@ -125,16 +136,20 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 }
 
 // leavesByReseal reports whether shards of p must leave their node or disk, a move would break the
-// pack's promise, and a new pack keeps it. Repair makes no such move.
-func (j *resealJudge) leavesByReseal(p *catalog.Pack) bool {
+// pack's promise or finds no room among the takers, and a new pack keeps the promise. Repair makes no such move.
+func (j *resealJudge) leavesByReseal(p *catalog.Pack, takers []place.Node) bool {
 	away := place.Leaving(p.Placement, j.nodes)
-	if len(away) == 0 {
+	if len(away) == 0 || !j.plan.Survives.Meets(Promise(p, j.nodes, j.plan.Wanted)) {
 		return false
 	}
-	moves := place.Moves(p.Geometry, p.Placement, away, j.nodes, p.ID[:])
-	goal := place.Goal(j.nodes, j.plan.Wanted)
-	return !place.Kept(p.Geometry, p.Placement, moves, j.nodes).Meets(goal) &&
-		j.plan.Survives.Meets(place.Weaker(goal, place.Survives(p.Geometry, p.Placement, nil)))
+	moves := place.Moves(p.Geometry, p.Placement, away, takers, p.ID[:])
+	return !place.Kept(p.Geometry, p.Placement, moves, j.nodes).Meets(place.Goal(j.nodes, j.plan.Wanted)) ||
+		len(moves) < len(away) && len(moves) < len(place.Moves(p.Geometry, p.Placement, away, j.nodes, p.ID[:]))
+}
+
+// Promise returns what a pack must survive that replaces p for a drain or a disk's retirement.
+func Promise(p *catalog.Pack, nodes []place.Node, want place.Survive) place.Survive {
+	return place.Weaker(place.Goal(nodes, want), place.Survives(p.Geometry, p.Placement, nil))
 }
 
 // isCordonedOff reports whether a cordon may be the reason why a new pack would survive less than

@@ -43,6 +43,8 @@ const (
 	resealSoon = 15 * time.Second
 	// resealRound is how long the reseals for a drain follow each other without a tick.
 	resealRound = 10 * time.Second
+	// unreadMax bounds the packs that are remembered because a reseal could not read them.
+	unreadMax = 1 << 14
 	// resealDeadShare: a pack is sealed anew when one part in that many was deleted. resealManyMin is how many small packs are joined.
 	resealDeadShare = catalog.UntidyShare
 	resealManyMin   = catalog.UntidyPacks

@@ -34,6 +34,9 @@ type resealer struct {
 	queue   []dueStudy   // found due
 	retries map[string]sealRetry
 
+	ordered time.Time // since when a node or a disk is emptied; zero: none is
+	awaited []string  // see Config.Awaited
+
 	// cleared is when a whole search last found nothing. Until it is zero again, searches skip the
 	// geometry of tiny packs, which would waste space only in larger ones.
 	cleared time.Time
@@ -80,8 +83,7 @@ func (r *resealer) expireErrors() {
 	}
 }
 
-// run does what is urgent, and else one study or one part of the search. A drain waits for the
-// reseals, so they then follow each other for a round.
+// run does what is urgent, and else one study or one part of the search.
 func (r *resealer) run(ctx context.Context) error {
 	s := r.sealer
 	now, nodes := s.cfg.Now(), s.cfg.Ring.Nodes()
@@ -93,51 +95,82 @@ func (r *resealer) run(ctx context.Context) error {
 			r.retries[study] = retry
 		}
 	}
-	if now.Sub(r.since) < min(resealSoon, s.cfg.Policy.Anew) || s.cfg.Store.Ready() != nil { // a new pack takes room before the old ones go
-		return nil
-	}
-	for _, study := range s.cfg.Commitments.WantedAt(now) {
-		if _, err := r.study(ctx, study, s.cfg.Commitments.Floor()); err != nil {
-			return err
+	mayWork := now.Sub(r.since) >= min(resealSoon, s.cfg.Policy.Anew) && s.cfg.Store.Ready() == nil // a new pack takes room before the old ones go
+	if mayWork {
+		for _, study := range s.cfg.Commitments.WantedAt(now) {
+			if _, err := r.study(ctx, study, s.cfg.Commitments.Floor()); err != nil {
+				return err
+			}
 		}
 	}
-	if now.Sub(r.since) < ResealWait(nodes, s.cfg.Policy.Anew) || now.Before(r.next) || s.urgency.isPressed() {
+	if worked, err := r.empty(ctx); worked || err != nil {
+		return err
+	}
+	if !mayWork || now.Sub(r.since) < ResealWait(nodes, s.cfg.Policy.Anew) || now.Before(r.next) || s.urgency.isPressed() {
 		return nil
 	}
 	if len(r.queue) == 0 {
 		return r.search(ctx)
 	}
-	for {
-		paused, _ := setting.RepairPaused.Get(s.cfg.Catalog) // an unset key means that repair runs
-		study := r.take(s.cfg.LostShards(), paused, now.Sub(r.since) < s.cfg.Policy.Anew)
-		if study == "" {
-			return nil
+	paused, _ := setting.RepairPaused.Get(s.cfg.Catalog) // an unset key means that repair runs
+	study := r.take(s.cfg.LostShards(), paused, now.Sub(r.since) < s.cfg.Policy.Anew)
+	if study == "" {
+		return nil
+	}
+	done, err := r.study(ctx, study, "")
+	if done != nil && done.lazy {
+		r.next = s.cfg.Now().Add(resealRest * s.cfg.Now().Sub(now))
+	}
+	return err
+}
+
+// empty does for one round the reseals that a drain or a disk's retirement waits for, and reports
+// whether there were any. Repair's survey finds them, so they need no search. They go on while nodes
+// come and go, and while this node is full, because the new pack can do without those nodes.
+func (r *resealer) empty(ctx context.Context) (worked bool, err error) {
+	s := r.sealer
+	began := s.cfg.Now()
+	if !place.IsEmptying(r.nodes) {
+		r.ordered, r.awaited = time.Time{}, nil
+		return false, nil
+	}
+	if r.ordered = cmp.Or(r.ordered, began); began.Sub(r.ordered).Abs() < ResealWait(r.nodes, s.cfg.Policy.Anew) {
+		return false, nil
+	}
+	if len(r.awaited) == 0 {
+		r.awaited = slices.DeleteFunc(s.cfg.Awaited(), func(study string) bool { return !s.sealsHere(study) })
+	}
+	for len(r.awaited) > 0 && s.cfg.Now().Sub(began).Abs() < resealRound && !s.urgency.isPressed() {
+		study := r.awaited[0]
+		due, err := s.dueOf(ctx, study, "")
+		paused, _ := setting.RepairPaused.Get(s.cfg.Catalog)
+		var done *renewal
+		if due != nil && !(dueStudy{study, due.lazy, due.leaves}).waits(s.cfg.LostShards(), paused, true) {
+			done, err = r.study(ctx, study, "")
 		}
-		done, err := r.study(ctx, study, "")
-		took := s.cfg.Now().Sub(now)
-		if done != nil && done.lazy {
-			r.next = s.cfg.Now().Add(resealRest * took)
+		if worked = worked || done != nil; done == nil { // else the study may have more packs
+			r.awaited = r.awaited[1:]
 		}
-		if err != nil || !place.IsEmptying(r.nodes) {
-			return err
-		}
-		if done != nil && !done.lazy { // the study's other packs must not wait for a whole new search
-			r.queue = slices.Insert(r.queue, 0, dueStudy{study: study, leaves: true})
-		}
-		if s.cfg.Now().Before(r.next) || took.Abs() >= resealRound || s.urgency.isPressed() || !sameNodes(s.cfg.Ring.Nodes(), r.nodes) {
-			return nil
+		if err != nil {
+			return worked, err
 		}
 	}
+	return worked, nil
+}
+
+// waits reports whether a reseal must wait. Only weak packs come before lost shards. A pause of repair
+// also stops a drain, and saving space waits while the last change of nodes is recent.
+func (d dueStudy) waits(awaited int, paused, recent bool) bool {
+	return d.lazy && (awaited > 0 || recent) || d.leaves && (awaited > 0 || paused)
 }
 
 // take takes the next study out of the queue; "": none. It drops the studies that must wait, and a
-// later search finds them again. Only weak packs come before lost shards. A pause of repair also
-// stops a drain, and saving space waits while the last change of nodes is recent.
+// later search finds them again.
 func (r *resealer) take(awaited int, paused, recent bool) string {
 	for len(r.queue) > 0 {
 		next := r.queue[0]
 		r.queue = r.queue[1:]
-		if waits := next.lazy && (awaited > 0 || recent) || next.leaves && (awaited > 0 || paused); !waits {
+		if !next.waits(awaited, paused, recent) {
 			return next.study
 		}
 	}
@@ -208,8 +241,7 @@ func (r *resealer) candidates(ctx context.Context) (studies [][]catalog.StudyPac
 	if err != nil {
 		return nil, false, err
 	}
-	all := !ready || place.IsEmptying(r.nodes) // a group does not tell which nodes hold its packs
-	wanted := func(p *catalog.Pack) bool { return all || survey.mayBeDue(p, r.cleared.IsZero()) }
+	wanted := func(p *catalog.Pack) bool { return !ready || survey.mayBeDue(p, r.cleared.IsZero()) }
 	studies, scanned, err := catalog.StudiesWithPacks(ctx, cat, r.scanned, resealScan, wanted)
 	if err != nil {
 		return nil, false, err
@@ -291,15 +323,14 @@ func (s *Sealer) ResealDue(ctx context.Context) (studies int, err error) {
 
 // reseal replaces packs of a study by a better one, if there are any that are worth it, and returns which.
 func (s *Sealer) reseal(ctx context.Context, study string, floor place.Survive) (*renewal, error) {
-	packs, err := s.cfg.Catalog.StudyPacks(ctx, study)
-	if err != nil || len(packs) == 0 {
-		return nil, err
-	}
-	found, err := s.renewalOf(ctx, study, packs, floor)
+	found, err := s.dueOf(ctx, study, floor)
 	if found == nil || err != nil {
 		return nil, err
 	}
 	n, err := s.encodeStudy(ctx, &sealing{study: study, anew: found})
+	if errors.As(err, new(*unreadableError)) {
+		s.unread.note(found.packs, s.cfg.Now())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%d packs, because %s: %w", len(found.packs), found.why, err)
 	}
@@ -307,6 +338,15 @@ func (s *Sealer) reseal(ctx context.Context, study string, floor place.Survive) 
 		return nil, nil
 	}
 	return found, nil
+}
+
+// dueOf is renewalOf for the packs that the catalog lists now.
+func (s *Sealer) dueOf(ctx context.Context, study string, floor place.Survive) (*renewal, error) {
+	packs, err := s.cfg.Catalog.StudyPacks(ctx, study)
+	if err != nil || len(packs) == 0 {
+		return nil, err
+	}
+	return s.renewalOf(ctx, study, packs, floor)
 }
 
 // renewalOf judges the packs of a study by what can be placed now.
@@ -324,6 +364,9 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 		return nil, err
 	}
 	j := &resealJudge{nodes: nodes, plan: plan, floor: floor, bytes: s.cfg.Policy.Bytes, hold: !s.cfg.Catalog.Reached(LineageEdition)}
+	if place.IsEmptying(nodes) {
+		j.reserve = s.cfg.Ring.Reserve(ctx, nodes)
+	}
 	if floor != "" {
 		low, err := setting.CommitFloor.Get(s.cfg.Catalog)
 		j.lowered = err == nil && low.Level == floor
@@ -336,7 +379,13 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 			rest = append(rest, p)
 		}
 	}
-	if found := j.due(rest); found != nil && floor == "" {
+	var found *renewal
+	for _, some := range s.unread.apart(rest) {
+		if next := j.due(some); found == nil || found.lazy && next != nil && !next.lazy {
+			found = next
+		}
+	}
+	if found != nil && floor == "" {
 		return s.withinReserve(ctx, found, rest, nodes), nil
 	} else if found != nil {
 		return found, nil
@@ -368,7 +417,7 @@ func (s *Sealer) withinReserve(ctx context.Context, r *renewal, old []catalog.St
 			r.reserve[id] = 0
 		}
 	}
-	if !r.reserve.Fits(nodes, r.plan) {
+	if plan, err := place.Choose(room.Placeable(r.reserve.Limit(nodes, 0)), r.plan.Wanted, nil); err != nil || !r.accepts(plan) {
 		return nil
 	}
 	return r
@@ -427,7 +476,7 @@ func sameNodes(a, b []place.Node) bool {
 
 // collectAnew takes what is left in the packs that are to be replaced.
 func (t *attempt) collectAnew(ctx context.Context) error {
-	if t.plan.Geometry != t.anew.plan.Geometry || !t.plan.Survives.Meets(t.anew.plan.Survives) {
+	if !t.anew.accepts(t.plan) {
 		return errNoGain
 	}
 	for l, err := range t.sealer.cfg.Catalog.Versions(ctx, t.study, "") {

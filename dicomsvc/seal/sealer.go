@@ -78,6 +78,8 @@ type Config struct {
 	CopyWaits func() time.Time
 	// Endangered reports whether a study has an unsealed version whose second copy is lost.
 	Endangered func(study string) bool
+	// Awaited returns some studies whose reseal a drain or a disk's retirement waits for.
+	Awaited func() []string
 	// LostShards returns how many shards the ring has to rebuild before it does optional work.
 	LostShards func() int
 	// Unrepairable reports whether a pack has a damaged shard here that the others cannot rebuild.
@@ -100,6 +102,7 @@ type Sealer struct {
 	encoding encoding
 	pin      pinned
 	weak     weakPacks
+	unread   unreadPacks
 	forecast forecast
 	released uint32 // number of the last pack whose versions were released; of releaseLoop
 }

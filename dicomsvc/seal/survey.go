@@ -54,9 +54,9 @@ func (w *Survey) IsWeak(ctx context.Context, p *catalog.Pack, layout []byte) (bo
 }
 
 // LeavesByReseal reports whether a reseal, and no move, takes p off a draining node or a disk that
-// is being retired.
-func (w *Survey) LeavesByReseal(ctx context.Context, p *catalog.Pack) (bool, error) {
-	return w.ask(ctx, p, func(want place.Survive) bool { return w.judges[want].leavesByReseal(p) })
+// is being retired. takers are the nodes with their room for a shard of p.
+func (w *Survey) LeavesByReseal(ctx context.Context, p *catalog.Pack, takers []place.Node) (bool, error) {
+	return w.ask(ctx, p, func(want place.Survive) bool { return w.judges[want].leavesByReseal(p, takers) })
 }
 
 // ask returns the answer for the level that p must survive. It reads p's study only if the rules

@@ -68,6 +68,9 @@ func (rep *Reporter) Jobs(ctx context.Context) ([]Job, error) {
 	for i := range all { // repair does all of it
 		if all[i].Kind == "drain" && all[i].Left == 0 && s.Weak > 0 {
 			all[i].Waits = fmt.Sprintf("%s packs that lack their full protection are resealed first", figure(s, s.Weak))
+			if cause := repairWaits(s, "drain", rep.topo.Name(s.AwaitedAt)); cause != "" && s.NoRoom+s.Unmendable > 0 {
+				all[i].Waits += "; " + cause
+			}
 		}
 		if all[i].Waits != "" {
 			continue
@@ -118,11 +121,11 @@ func repairWaits(s repair.Status, kind, at string) string {
 	switch {
 	case s.Paused:
 		return "repair is paused; run osteon repair resume"
-	case s.NoRoom > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
+	case s.NoRoom > 0 && s.Stuck+s.Unmendable >= s.Shards && kind != "level":
 		return "the free space is kept for new images; add a node or a disk"
-	case s.Stuck > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
+	case s.Stuck > 0 && s.Stuck+s.Unmendable >= s.Shards && kind != "level":
 		return "no node can take the remaining shards safely; start any node that is down, or add a node or a disk"
-	case s.Unmendable > 0 && s.Unmendable == s.Shards && kind != "level":
+	case s.Unmendable > 0 && s.Unmendable >= s.Shards && kind != "level":
 		return waitsUnmendable
 	case s.Awaited > 0 && kind != "repair":
 		return fmt.Sprintf("%s lost shards are rebuilt first, most of them at %s; see osteon repair", figure(s, s.Awaited), at)
@@ -196,7 +199,7 @@ func (rep *Reporter) retirements(ctx context.Context) (all []Job, err error) {
 // ringRepair is the node's RepairStatus with what any node that answers cannot mend: only the one that is to make a shard knows.
 func (rep *Reporter) ringRepair(ctx context.Context) repair.Status {
 	s := rep.cfg.Repairer.Status()
-	if s.Shards == 0 {
+	if s.Shards+s.Weak == 0 {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(ctx, member.QuorumTimeout)
@@ -208,11 +211,12 @@ func (rep *Reporter) ringRepair(ctx context.Context) repair.Status {
 			s.UnmendableBytes += other.UnmendableBytes
 		}
 	})
-	s.Unmendable, s.UnmendableBytes = min(s.Unmendable, s.Shards), min(s.UnmendableBytes, s.Bytes) // they looked at other times
+	s.Unmendable, s.UnmendableBytes = min(s.Unmendable, s.Shards+s.Weak), min(s.UnmendableBytes, s.Bytes+s.WeakBytes) // they looked at other times
 	return s
 }
 
-const waitsUnmendable = "cannot be rebuilt from the reachable shards; bring back the missing nodes or disks"
+const waitsUnmendable = "cannot be rebuilt from the reachable shards; bring back the missing nodes or disks, " +
+	"or send the damaged studies again (osteon survive lists them at a node that holds a damaged shard)"
 
 // repairJobs returns the repair that goes on, and apart from it what cannot be mended; what leaves nodes that drain is counted there too.
 func repairJobs(s repair.Status, now time.Time) (jobs []Job) {
