@@ -243,3 +243,19 @@ func TestALoweredFloorKeepsAPackAtTwoSites(t *testing.T) {
 		}
 	}
 }
+
+// The only node without a shard keeps its room for new images, so the pack leaves by a narrower reseal.
+func TestAPackLeavesByResealIfItsOnlyTakerLacksRoom(t *testing.T) {
+	nodes := ringOf(5)
+	packs := []catalog.StudyPack{packIn(1, planned(t, nodes[:4], place.SurviveNode), 1000, 0)}
+	nodes[3].Draining, nodes[3].Cordoned, nodes[4].Free = true, true, 1<<20
+	j := resealJudge{nodes: nodes, plan: planned(t, nodes, place.SurviveNode), bytes: 1000}
+	if r := j.due(packs); r != nil {
+		t.Fatalf("got %+v, although the shard can move", r)
+	}
+	j.reserve = map[place.NodeID]int64{nodes[4].ID: 1 << 30}
+	r := j.due(packs)
+	if r == nil || !r.accepts(planned(t, nodes[:3], place.SurviveNode)) || r.accepts(planned(t, nodes[:1], place.SurviveNode)) {
+		t.Errorf("got %+v, want a reseal that three nodes can take, and one cannot", r)
+	}
+}

@@ -120,7 +120,7 @@ func TestAnotherPartnerTakesOverASlowCopy(t *testing.T) {
 func TestReportsBeginWhenTheUpgradeIsFinalized(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := slowRing(t, 2, fiveMbit)
+		s := slowRing(t, 2, fiveMbit/3)
 		editions := &simulation{t: t, ring: s.ring, load: s.load}
 		editions.setEdition(catalog.EditionTime - 1)
 		if _, err := s.timeStore(s.noise(1000)); err != nil { // leaves a stream of version 1
