@@ -220,6 +220,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 		select {
 		case res := <-r.results:
 			if slices.ContainsFunc(r.silent, func(a *attempt) bool { return a.partner == res.partner }) {
+				r.silent = slices.DeleteFunc(r.silent, func(a *attempt) bool { return a.partner == res.partner })
 				if res.err != nil {
 					continue
 				}
@@ -254,7 +255,7 @@ func (r *replication) settle(ctx context.Context, order []place.Node, first *par
 				r.dropOutrun()
 				r.hedge()
 			}
-			if cfg.Wait > rerouteAfter && r.store.cfg.Now().Sub(r.began) >= rerouteAfter && len(r.moving(rerouteAfter)) == 0 {
+			if r.resume(); cfg.Wait > rerouteAfter && r.store.cfg.PeersReport() && r.store.cfg.Now().Sub(r.began) >= rerouteAfter && len(r.moving(rerouteAfter)) == 0 {
 				r.reroute()
 			}
 			slow.Reset(cfg.SecondAfter)

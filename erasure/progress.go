@@ -88,6 +88,23 @@ func (r *replication) dropSlow() {
 	}
 }
 
+// resume goes back to a silent copy that moves again and is ahead of its repetition, because both
+// would share the line.
+func (r *replication) resume() {
+	now := r.store.cfg.Now()
+	for i, first := range r.silent {
+		arrived, moves := first.progress.within(rerouteAfter, now)
+		again := r.running[first.node.ID]
+		if !moves || first.isOutrun || again == nil {
+			continue
+		}
+		if other, _ := again.progress.within(0, now); arrived >= other {
+			r.running[first.node.ID], r.silent[i], again.isOutrun = first, again, true
+			again.cancel()
+		}
+	}
+}
+
 // end removes an attempt, and reports whether it was dropped for a faster one.
 func (r *replication) end(id place.NodeID) (wasOutrun bool) {
 	a, now := r.running[id], r.store.cfg.Now()
