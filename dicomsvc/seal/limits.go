@@ -45,6 +45,8 @@ const (
 	resealRound = 10 * time.Second
 	// unreadMax bounds the packs that are remembered because a reseal could not read them.
 	unreadMax = 1 << 14
+	// unreadKept is how long such a pack is remembered, because its failure may have passed.
+	unreadKept = time.Hour
 	// resealDeadShare: a pack is sealed anew when one part in that many was deleted. resealManyMin is how many small packs are joined.
 	resealDeadShare = catalog.UntidyShare
 	resealManyMin   = catalog.UntidyPacks

@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
+	"osteon/erasure"
 	"osteon/erasure/flow"
 	"osteon/erasure/place"
 	"osteon/erasure/room"
@@ -328,7 +329,7 @@ func (s *Sealer) reseal(ctx context.Context, study string, floor place.Survive) 
 		return nil, err
 	}
 	n, err := s.encodeStudy(ctx, &sealing{study: study, anew: found})
-	if errors.As(err, new(*unreadableError)) {
+	if errors.As(err, new(*unreadableError)) || errors.Is(err, erasure.ErrTooFewShards) {
 		s.unread.note(found.packs, s.cfg.Now())
 	}
 	if err != nil {
@@ -380,7 +381,7 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 		}
 	}
 	var found *renewal
-	for _, some := range s.unread.apart(rest) {
+	for _, some := range s.unread.apart(rest, s.cfg.Now()) {
 		if next := j.due(some); found == nil || found.lazy && next != nil && !next.lazy {
 			found = next
 		}

@@ -26,14 +26,19 @@ func (u *unreadPacks) note(packs []place.PackID, now time.Time) {
 	}
 }
 
+func (u *unreadPacks) hasLocked(id place.PackID, now time.Time) bool {
+	at, failed := u.at[id]
+	return failed && now.Sub(at).Abs() < unreadKept
+}
+
 // apart divides the packs of a study, so that a damaged one holds up no other. The first part has those
-// that never failed. Each other pack follows by itself, the oldest failure first.
-func (u *unreadPacks) apart(packs []catalog.StudyPack) [][]catalog.StudyPack {
+// that have not failed lately. Each other pack follows by itself, the oldest failure first.
+func (u *unreadPacks) apart(packs []catalog.StudyPack, now time.Time) [][]catalog.StudyPack {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	parts := make([][]catalog.StudyPack, 1)
 	for i, p := range packs {
-		if _, failed := u.at[p.ID]; failed {
+		if u.hasLocked(p.ID, now) {
 			parts = append(parts, packs[i:i+1])
 		} else {
 			parts[0] = append(parts[0], p)
@@ -46,7 +51,7 @@ func (u *unreadPacks) apart(packs []catalog.StudyPack) [][]catalog.StudyPack {
 // CannotRead reports whether this node is to reseal a pack, and has failed to read it.
 func (s *Sealer) CannotRead(p *catalog.Pack) bool {
 	s.unread.mu.Lock()
-	_, failed := s.unread.at[p.ID]
+	failed := s.unread.hasLocked(p.ID, s.cfg.Now())
 	s.unread.mu.Unlock()
 	return (failed || s.cfg.Unrepairable(p)) && s.sealsHere(p.Study)
 }
