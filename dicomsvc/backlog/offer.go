@@ -291,7 +291,8 @@ func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.
 	if !slices.ContainsFunc(items, spooled) || plant.Is(plant.IslandOfferedEarly) {
 		return items
 	}
-	if rest := q.copyOutAt.Sub(q.cfg.Now()); rest <= 0 || rest > copyOutAgain { // later than it can be: the clock was ahead
+	began := q.cfg.Now()
+	if rest := q.copyOutAt.Sub(began); rest <= 0 || rest > copyOutAgain { // later than it can be: the clock was ahead
 		q.copySpooled(ctx, items)
 	}
 	if !slices.ContainsFunc(items, spooled) {
@@ -301,7 +302,7 @@ func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.
 	q.reachesRing(ctx)
 	now := q.cfg.Now()
 	if q.alone.looked = now; q.alone.since.IsZero() {
-		q.alone.since = now
+		q.alone.since = began
 	}
 	if now.Sub(q.alone.since).Abs() >= q.patience() {
 		return items
@@ -378,6 +379,8 @@ func (q *Queue) copySpooled(ctx context.Context, items []catalog.AddItem) {
 	copies.Wait()
 	if copied.Load() == 0 {
 		q.copyOutAt = q.cfg.Now().Add(copyOutAgain)
+	} else if q.alone.wasCut { // an island hands over all that it has, however slow its line is
+		q.alone.since = q.cfg.Now()
 	}
 }
 
