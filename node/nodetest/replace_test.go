@@ -141,6 +141,7 @@ func TestADrainCountsAVacantPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newCalmScenario(t, 84, 2, 2, func(cfg *config.Config) { cfg.Survive = place.SurviveAuto })
 		s.scan("a1", 1000)
+		time.Sleep(30 * time.Second) // a new ring has two voters on its way to three
 		s.loseAndNotice("b2")
 		sure(s.change("a1", "b2", "replace", safety.DutyRequest{}))
 		r := sure(s.change("a1", "a2", "drain", safety.DutyRequest{DryRun: true}))
