@@ -231,13 +231,25 @@ func (q *Queue) Cancel(ctx context.Context, p catalog.Principal, f Filter) (n in
 	return n, cmp.Or(err, incomplete)
 }
 
-// CancelRoute cancels the entries of a route that was removed.
+// CancelRoute cancels the entries of a route that is off or was removed, but no question for a curator.
 func (q *Queue) CancelRoute(ctx context.Context, route string) error {
 	if route == "" {
 		return nil
 	}
-	_, err := q.Cancel(ctx, q.cfg.Ring.AsSystem(), Filter{Route: route})
-	return err
+	return q.change(ctx, q.cfg.Ring.AsSystem(), "cancel a send", Filter{Route: route}, func(ids []string, _ []queue.Lane) error {
+		var dropped []string
+		for _, id := range ids {
+			e, err := q.queue.Get(ctx, id)
+			if err != nil {
+				return err
+			}
+			if !e.Rejected && !(e.Corrected && (e.OnlyCorrected || e.Held || e.Sent > 0)) { // a curator must learn of an old copy
+				dropped = append(dropped, id)
+			}
+		}
+		_, err := q.queue.CancelFor(ctx, dropped, queue.RouteIsOff+" or was removed")
+		return err
+	})
 }
 
 // change applies edit to the IDs and the lanes of the selected entries.

@@ -189,14 +189,27 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 	return q.add(ctx, p, nil, items)
 }
 
-// Follow queues a corrected study again for a route that has queued it before. It drops the item if
-// the destination is gone, or is known to have nothing of the study.
+// Follow queues a corrected study again for a route that has queued it before. After a rejection, it
+// queues a question for a curator. It drops the item if the destination is gone, or is known to have
+// nothing of the study.
 func (q *Queue) Follow(ctx context.Context, item Item) error {
 	if err := q.checkDestination(ctx, item); status.IsNotFound(err) {
 		return nil
 	}
-	e, err := q.queue.Like(ctx, queue.Entry{Study: item.Study, Lane: queue.Lane{To: item.To}, Route: item.Route})
-	if err != nil || e.State != "" && e.State != queue.Sending && e.Sent == 0 && !e.Corrected {
+	asked := queue.Entry{Study: item.Study, Lane: queue.Lane{To: item.To}, Route: item.Route, Change: item.Change}
+	e, err := q.queue.Like(ctx, asked)
+	if err != nil || e.State != "" && e.State != queue.Sending && e.Sent == 0 && !e.Held && !e.Corrected {
+		return err
+	}
+	changes, _, err := q.cfg.Catalog.Changes(ctx, item.Change-1, 1)
+	if err != nil || len(changes) == 0 || changes[0].Number != item.Change { // a later change has taken its place
+		return err
+	}
+	if asked.Rejected = changes[0].Kind == catalog.ChangeRejected; asked.Rejected {
+		isDue, err := q.missesRejection(ctx, item)
+		if isDue {
+			_, err = q.queue.Add(ctx, asked)
+		}
 		return err
 	}
 	if isSame, err := q.cfg.Copies.IsOnlyRedescribed(ctx, item.Study); isSame || err != nil {
@@ -206,6 +219,22 @@ func (q *Queue) Follow(ctx context.Context, item Item) error {
 	view.follows = true
 	_, err = view.Add(ctx, q.cfg.Ring.AsSystem(), item)
 	return err
+}
+
+// missesRejection reports whether a study has images that nobody may use, and the destination gets no
+// rejection notes. An image that was rejected for its quality or its age may stay there.
+func (q *Queue) missesRejection(ctx context.Context, item Item) (bool, error) {
+	if ae, _ := q.cfg.Guard.Directory().Lookup(item.To); ae.Notices&catalog.NoticeRejection != 0 || ae.Notices&catalog.NoticeStudies != 0 && len(ae.Views) == 0 {
+		return false, nil
+	}
+	for l, err := range q.cfg.Catalog.Versions(ctx, item.Study, "") {
+		if err != nil && !status.IsNotFound(err) {
+			return false, err
+		} else if l.Rejected != 0 && l.Rejected != catalog.RejectedForQuality && l.Rejected != catalog.RejectedAsExpired {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // A Grant is the study's patient and the user's mandate at the time when the user chose the study.

@@ -193,7 +193,6 @@ func (w *world) routed(rule string) (ai *destination, id string) {
 func TestARoutesReceiverGetsACorrection(t *testing.T) {
 	inWorldWith(t, 1, calm, func(w *world) {
 		ai, id := w.routed(`"when":"true"`)
-		w.expire(id)
 		w.giveAway(study)
 		if w.wantReceived(ai, 4); !ai.holds("Other^Olga") {
 			w.Error("the receiver lacks the new patient")
@@ -211,7 +210,9 @@ func TestARoutesReceiverGetsASeriesInItsNewStudy(t *testing.T) {
 		w.stabilize("2.25.102")
 		ai, _ := w.routed(`"when":"true"`)
 		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"`+study+`","series":"`+study+`.1","toStudy":"2.25.102","why":"test"}`)
-		w.wantReceived(ai, 5)
+		if w.wantReceived(ai, 4); slices.Contains(ai.got(), "2.25.102.1.1") {
+			w.Error("an image has left that the receiver never had")
+		}
 	})
 }
 
@@ -277,4 +278,159 @@ func TestAnOpenEntryIsCheckedAgainstItsRoute(t *testing.T) {
 			})
 		})
 	}
+}
+
+// unsent lets the route ai queue the study while AI is down, and calls drop before AI is back.
+func (w *world) unsent(drop func()) (ai *destination, id string) {
+	ai = w.openRoute()
+	ai.set(func() { ai.down = true })
+	w.store("CT", study, 1, 2)
+	w.stabilize(study)
+	w.awaitKind("send", func(e dispatch.Entry) bool { id = e.ID; return e.Tries > 0 })
+	drop()
+	ai.set(func() { ai.down = false })
+	return ai, id
+}
+
+func (w *world) cancelRouted() {
+	w.wantChanged(1)(w.queue().Cancel(w.Context(), officer, dispatch.Filter{Route: "ai"}))
+}
+
+func TestADroppedStudyNeverLeaves(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*world) *destination{
+		"a correction follows the entry's end": func(w *world) *destination {
+			ai, id := w.unsent(w.cancelRouted)
+			w.expire(id)
+			w.giveAway(study)
+			return ai
+		},
+		"a series moves to another study": func(w *world) *destination {
+			w.store("CT", "2.25.102", 1, 1)
+			w.stabilize("2.25.102")
+			ai, _ := w.unsent(w.cancelRouted)
+			w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"`+study+`","series":"`+study+`.1","toStudy":"2.25.102","why":"test"}`)
+			return ai
+		},
+		"the route is off and on again": func(w *world) *destination {
+			ai, _ := w.unsent(func() {
+				w.post("routes/ai", `{"on":false}`)
+				w.post("routes/ai", `{"on":true}`)
+			})
+			return ai
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorldWith(t, 1, calm, func(w *world) {
+				ai := test(w)
+				time.Sleep(time.Minute)
+				w.wantReceived(ai, 0)
+			})
+		})
+	}
+}
+
+func TestALateCorrectionGoesOnlyToAReceiverThatListsTheSeries(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		ai, id := w.routed(`"when":"true"`)
+		w.expire(id)
+		w.giveAway(study)
+		w.wantReceived(ai, 2)
+		w.await(id, failsWith("does not know"))
+		ai.set(func() {
+			ai.finds = []*dicom.Dataset{dicom.ItemWith(dicom.QueryRetrieveLevel, "SERIES", dicom.SeriesInstanceUID, study+".1")}
+		})
+		w.wantChanged(1)(w.queue().Retry(w.Context(), officer, dispatch.Filter{Route: "ai"}))
+		w.wantReceived(ai, 4)
+	})
+}
+
+func TestARejectionIsAQuestionAboutARoutesReceiver(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		ai, _ := w.routed(`"when":"true"`)
+		w.rejectImages(study+".1.1", study+".1.2")
+		w.wantReceived(ai, 2)
+		w.post("routes/ai", `{"on":false}`)
+		list, err := w.queue().List(w.Context(), officer, dispatch.Filter{State: dispatch.Failed})
+		if err != nil || len(list.Entries) != 1 || !failsWith("rejected")(list.Entries[0].Entry) {
+			w.Errorf("the queue has %+v, %v", list, err)
+		}
+	})
+}
+
+func TestAFormerReceiverIsNotForgotten(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		other := w.register("OTHER")
+		_, id := w.routed(`"when":"true"`)
+		w.post("routes/ai", `{"to":"OTHER"}`)
+		w.store("CT", study, 3, 3)
+		w.stabilize(study)
+		w.wantReceived(other, 3)
+		w.giveAway(study)
+		w.await(id, failsWith("another receiver"))
+	})
+}
+
+func TestARestoreKeepsTheCheckOfARoute(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		ai, id := w.routed(`"when":"true"`)
+		w.post("routes/ai", `{"profile":"basic"}`)
+		w.giveAway(study)
+		w.await(id, failsWith("another profile"))
+		w.must(w.config().Ring.Propose(w.Context(), setting.Restored.Put([]string{})))
+		time.Sleep(5 * time.Second)
+		w.wantChanged(1)(w.queue().Retry(w.Context(), officer, dispatch.Filter{IDs: []string{id}}))
+		w.wantReceived(ai, 2)
+		w.await(id, failsWith("another profile"))
+	})
+}
+
+func TestASubscriptionOfARestoredRingGetsNoEarlierStudy(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		held []string
+		want func(dispatch.Entry) bool
+	}{
+		"a later one":       {[]string{"forward"}, endsAs(dispatch.Cancelled, "older than the subscription")},
+		"one of the backup": {[]string{}, failsWith("does not know")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorldWith(t, 1, calm, func(w *world) {
+				w.store("CT", study, 1, 2)
+				w.stabilize(study)
+				vna := w.subscribe("VNA", 0)
+				ae, _ := w.config().Guard.Directory().Lookup("VNA")
+				ae.Notices = catalog.NoticeStudies
+				w.must(w.ring.Nodes()[0].Node().Member().Do(w.Context(), catalog.Principal{}, setting.Restored.Put(c.held), catalog.PutAE{AE: ae}))
+				time.Sleep(5 * time.Second)
+				w.giveAway(study)
+				time.Sleep(5 * time.Second)
+				if len(c.held) == 0 {
+					_, err := w.queue().All().RetryAndRelease(w.Context(), officer, dispatch.Filter{})
+					w.must(err)
+				}
+				w.awaitKind("forward", c.want)
+				w.wantReceived(vna, 0)
+			})
+		})
+	}
+}
+
+// The start of a subscription outlasts a break, because the AE gets the studies of the break too.
+func TestASubscriptionGoesOnAfterABreak(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		vna := w.subscribe("VNA", catalog.NoticeStudies)
+		ae, _ := w.config().Guard.Directory().Lookup("VNA")
+		notify := func(notices catalog.Notices) {
+			time.Sleep(5 * time.Second)
+			ae.Notices = notices
+			w.must(w.ring.Nodes()[0].Node().Member().Do(w.Context(), catalog.Principal{}, catalog.PutAE{AE: ae}))
+			time.Sleep(5 * time.Second)
+		}
+		notify(0)
+		w.store("CT", study, 1, 2)
+		w.stabilize(study)
+		notify(catalog.NoticeStudies)
+		w.wantReceived(vna, 2)
+	})
 }

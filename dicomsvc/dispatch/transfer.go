@@ -60,6 +60,7 @@ func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
 	if changed, t.changed = t.changed, false; t.all == nil {
 		return false
 	}
+	e.Held = e.Route != "" && e.WasDelivered() && t.queue.FollowsChanges() // a correction resets Sent
 	e.Instances, e.Sent, e.Failed, e.HeldBack = len(t.all), t.sent, t.failed, t.held
 	e.List, e.Marks, e.Problems = t.list, slices.Clone(t.marks), slices.Clone(t.problems)
 	if t.cfg.Catalog.Reached(catalog.EditionRecords) {
@@ -74,6 +75,14 @@ func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
 // run sends what the destination lacks.
 func (t *transfer) run(ctx context.Context) (err error) {
 	item := itemOf(t.began)
+	if t.began.Rejected {
+		if isDue, err := t.missesRejection(ctx, item); err != nil {
+			return queue.Fail(queue.Refused, err)
+		} else if isDue {
+			return queue.ErrRejectedThere
+		}
+		return queue.Fail(queue.Skipped, errors.New("the rejection no longer concerns the destination"))
+	}
 	study, missing, err := t.plan(ctx)
 	if err != nil || len(missing) == 0 && !t.isPart && !t.began.Corrected {
 		return err
@@ -88,6 +97,17 @@ func (t *transfer) run(ctx context.Context) (err error) {
 		return queue.Fail(queue.Skipped, errors.New(why))
 	} else if len(missing) == 0 {
 		return t.checkCopy(ctx, "", nil)
+	}
+	if t.began.OnlyCorrected && !t.began.WasDelivered() {
+		wanted := len(missing)
+		if missing, err = t.onlyHeld(ctx, missing); err != nil {
+			return queue.Fail(queue.Refused, err)
+		} else if len(missing) < wanted {
+			why = "the ring does not know how much of the study it has"
+		}
+		if len(missing) == 0 {
+			return cmp.Or(t.checkCopy(ctx, why, nil), queue.Fail(queue.Skipped, errors.New("the destination is not known to have the study")))
+		}
 	}
 	if err := t.granted(ctx); err != nil {
 		return err
@@ -117,17 +137,50 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	if err := t.verdict(); err != nil {
 		return err
 	}
-	return t.checkCopy(ctx, "", missing)
+	return t.checkCopy(ctx, why, missing)
+}
+
+// onlyHeld returns the instances that the destination is known to have. Either it lists their series,
+// or the route has delivered the study from which their series was moved.
+func (t *transfer) onlyHeld(ctx context.Context, list []*retrieve.Instance) (held []*retrieve.Instance, _ error) {
+	web, err := t.cfg.Web.Open(t.cfg.Catalog, t.began.To)
+	if err != nil || t.cfg.Copies == nil {
+		return nil, err
+	}
+	c := exchange.Copy{Entry: t.began}
+	if web != nil {
+		defer web.Close()
+		c.Web = web
+	}
+	listed, isDelivered := t.cfg.Copies.SeriesOf(ctx, c), map[string]bool{t.began.Study: false}
+	for _, in := range list {
+		from := in.Located().Instance.StudyInstanceUID
+		if _, known := isDelivered[from]; !known {
+			e, err := t.queue.Like(ctx, queue.Entry{Study: from, Lane: t.began.Lane, Route: t.began.Route})
+			if err != nil {
+				return nil, err
+			}
+			isDelivered[from] = e.WasDelivered()
+		}
+		if listed[in.SeriesInstanceUID] || isDelivered[from] {
+			held = append(held, in)
+		}
+	}
+	return held, nil
 }
 
 // objection says why the entry's route no longer lets the study leave, or returns "". The routes of
-// a restored ring are off, so the release of its entries stands in for them.
+// a restored ring are off, so the release of an entry stands in for turning its route on.
 func (t *transfer) objection(ctx context.Context) (string, error) {
 	e := &t.began
-	if e.Route == "" || t.cfg.Objection == nil || e.Restored && !queue.IsRest(e.Error) {
+	if e.Route == "" || t.cfg.Objection == nil {
 		return "", nil
 	}
-	return t.cfg.Objection(ctx, itemOf(*e), e.Sent > 0 || e.Corrected)
+	why, err := t.cfg.Objection(ctx, itemOf(*e), e.Sent > 0 || e.Corrected)
+	if why == queue.RouteIsOff && e.Restored && !e.Corrected && !queue.IsRest(e.Error) {
+		return "", err
+	}
+	return why, err
 }
 
 // checkCopy returns a failure if the destination has not followed a correction. The instances that

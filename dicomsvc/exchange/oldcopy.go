@@ -76,6 +76,25 @@ func (s *Deliverer) CheckCopy(ctx context.Context, c Copy) error {
 	return s.checkCopy(ctx, d, outcome{shown: shown, all: c.Instances, hasSent: c.HasSent, isKept: c.IsKept, isHeld: true, withheld: c.Withheld, web: c.Web})
 }
 
+// SeriesOf returns the series that the receiver of a route lists for the study. It returns none of a
+// receiver that does not answer, and CheckCopy then reports that.
+func (s *Deliverer) SeriesOf(ctx context.Context, c Copy) map[string]bool {
+	if c.Web == nil {
+		conn := s.findConn(c.Entry.To)
+		defer conn.Close(ctx)
+		c.Web = conn
+	}
+	listed := map[string]bool{}
+	keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "SERIES", dicom.StudyInstanceUID, c.Entry.Study, dicom.SeriesInstanceUID, "")
+	for match, err := range c.Web.Find(ctx, keys) {
+		if err != nil {
+			return nil
+		}
+		listed[match.String(dicom.SeriesInstanceUID)] = true
+	}
+	return listed
+}
+
 // checkCopy returns a failure if the AE has an outdated copy of the study.
 func (s *Deliverer) checkCopy(ctx context.Context, d *Delivery, o outcome) error {
 	if d.attempt == nil {

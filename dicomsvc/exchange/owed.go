@@ -27,7 +27,12 @@ func (s *Deliverer) noteStart(ctx context.Context, ae string, isNew bool) error 
 		return err
 	}
 	start = catalog.Errand{Name: startErrand(ae), Turn: 1, Node: s.cfg.Ring.Self()}
-	if _, err := setting.Restored.Get(s.cfg.Catalog); err == nil || !isNew {
+	pause, err := s.queue.Pause(ctx, queue.Lane{Kind: queue.Forward, To: ae})
+	if err != nil {
+		return err
+	}
+	// A restore puts the subscriptions of its backup on hold, and no later one.
+	if held, err := setting.Restored.Get(s.cfg.Catalog); !isNew || pause.Restored || err == nil && !slices.Contains(held, queue.Forward) {
 		start.Done = 1
 	}
 	return s.cfg.Ring.Records().Apply(ctx, record.Command(catalog.PutErrand{Errand: start}))
@@ -71,10 +76,10 @@ func (s *Deliverer) checkOwed(ctx context.Context, d *Delivery, shown []*retriev
 			switch {
 			case err == nil:
 				isHeld = isHeld || match.String(dicom.StudyInstanceUID) == uid
-			case start.Done > 0: // the subscription may have sent it
-				return false, nil
 			case !remote.IsRefusal(err):
 				return false, queue.Unchecked(d.attempt.Entry.Error)
+			case start.Done > 0:
+				return false, queue.OldCopy(d.attempt.Entry.Error, "the ring does not know whether it has the study, so it is not sent again")
 			}
 		}
 	}

@@ -171,8 +171,8 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 	if now, isNew := st.news(rule.Rule, mark, cursor.At, c.At); isNew {
 		mark.At, mark.Content = c.At, now.String()
 		if f.cfg.Catalog.Reached(catalog.EditionRedescribe) {
-			if mark.Instances = st.all().count; rule.Profile == "" {
-				mark.To = cmp.Or(rule.To, mark.To)
+			if mark.Instances = st.all().count; rule.Profile == "" && rule.To != "" && !slices.Contains(mark.To, rule.To) {
+				mark.To = append(mark.To, rule.To)
 			}
 		}
 		p.selected, p.records = append(p.selected, c), append(p.records, table.Put(mark))

@@ -169,9 +169,6 @@ func (s *Service) Remove(ctx context.Context, by catalog.Principal, name string)
 		if err := s.turnOff(ctx, by, name); err != nil {
 			return err
 		}
-		if err := s.cfg.Cancel(ctx, name); err != nil {
-			return err
-		}
 		removals, err := s.faultRemovals(ctx, name)
 		if err == nil {
 			_, err = s.cfg.Ring.Records().Try(ctx, by, append(removals, rec.Command(setting.Route.Key(name).Remove()))...)
@@ -304,16 +301,18 @@ func (s *Service) withCursor(ctx context.Context, name string, commands []rec.Ch
 	return append(commands, table.Put(cursor)), err
 }
 
-// turnOff removes a rule's cursor. It tries again if the cursor has just advanced.
+// turnOff removes a rule's cursor, and drops its queued studies. It tries again if the cursor has just advanced.
 func (s *Service) turnOff(ctx context.Context, by catalog.Principal, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
+	soon, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
 	defer cancel()
 	for {
-		cursor, err := s.get(ctx, shelfCursor, name, "")
-		if err != nil || cursor.base == 0 {
-			return err
+		cursor, err := s.get(soon, shelfCursor, name, "")
+		if err == nil && cursor.base != 0 {
+			err = s.cfg.Ring.Records().Commit(soon, by, cursor.remove())
 		}
-		if err := s.cfg.Ring.Records().Commit(ctx, by, cursor.remove()); !errors.Is(err, catalog.ErrRaced) {
+		if err == nil {
+			return s.cfg.Cancel(ctx, name)
+		} else if !errors.Is(err, catalog.ErrRaced) {
 			return err
 		}
 	}

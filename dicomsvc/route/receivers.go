@@ -7,13 +7,14 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/internal/queue"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
-// This file lets the destinations of routes follow the corrections of the studies that they got.
-// The marks say who got a study, also if the rule has been turned off or removed since.
+// This file lets the destinations of routes follow the corrections and rejections of their studies.
+// The marks say who may have a study, also if the rule has been turned off or removed since.
 
 // receiversCursor is the name of the cursor. No rule can have it.
 const receiversCursor = "!"
@@ -74,9 +75,9 @@ func (r *receivers) start(ctx context.Context, cursor record, rules []storedRule
 	return nil
 }
 
-// handle queues a corrected study for those who got it, and removes the marks of a deleted study.
+// handle passes on a correction or a rejection, and removes the marks of a deleted study.
 func (r *receivers) handle(ctx context.Context, c catalog.ChangeEntry) (acted bool, err error) {
-	if c.Kind != catalog.ChangeCorrected && c.Kind != catalog.ChangeDeleted {
+	if c.Kind != catalog.ChangeCorrected && c.Kind != catalog.ChangeRejected && c.Kind != catalog.ChangeDeleted {
 		return false, nil
 	}
 	marks, err := r.marksOf(ctx, c.StudyInstanceUID)
@@ -94,12 +95,12 @@ func (r *receivers) handle(ctx context.Context, c catalog.ChangeEntry) (acted bo
 			}
 			continue
 		}
-		// A mark of edition 7 has no destination, but an unchanged rule still has.
-		if rule, err := r.rule(mark.Rule); err == nil && rule.Profile == "" && !rule.Changed.After(mark.At) {
-			mark.To = cmp.Or(mark.To, rule.To)
+		// A mark of edition 7 has no destination, so the rule's present one is the best guess.
+		if rule, err := r.rule(mark.Rule); err == nil && mark.Instances == 0 && rule.Profile == "" && rule.To != "" {
+			mark.To = []string{rule.To}
 		}
-		if mark.To != "" {
-			if err := r.cfg.Follow(ctx, Rule{Name: mark.Rule, To: mark.To}, c); err != nil {
+		for _, to := range mark.To {
+			if err := r.cfg.Follow(ctx, Rule{Name: mark.Rule, To: to}, c); err != nil {
 				return false, err
 			}
 		}
@@ -142,11 +143,19 @@ func (s *Service) Objection(ctx context.Context, asQueued Rule, study string, is
 	} else if err != nil {
 		return "", err
 	}
-	switch cursor, err := s.get(ctx, shelfCursor, rule.Name, ""); {
-	case err != nil:
+	why, err := s.misfit(ctx, rule.Rule, asQueued, study, isBegun)
+	if why != "" || err != nil {
+		return why, err
+	}
+	if cursor, err := s.get(ctx, shelfCursor, rule.Name, ""); err != nil || cursor.base != 0 {
 		return "", err
-	case cursor.base == 0:
-		return "the route is off", nil
+	}
+	return queue.RouteIsOff, nil // last, because a restore waives this objection alone
+}
+
+// misfit says why a study that has begun to leave does not fit its rule any more, or returns "".
+func (s *Service) misfit(ctx context.Context, rule, asQueued Rule, study string, isBegun bool) (string, error) {
+	switch {
 	case !isBegun:
 		return "", nil
 	case rule.To != asQueued.To || rule.Webhook != asQueued.Webhook:

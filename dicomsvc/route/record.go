@@ -31,9 +31,9 @@ type record struct {
 	Study   string `json:"study,omitempty"`
 	Content string `json:"content,omitempty"` // of a mark: the hash of the instances' UIDs
 	Why     string `json:"why,omitempty"`     // of a fault
-	// To is the destination that got the study with its patient. Such a mark stays as long as its
-	// study, so that each correction finds the destination. It needs edition 8.
-	To string `json:"to,omitempty"`
+	// To lists the destinations for which the study was queued with its patient. It does not prove a
+	// delivery. Such a mark stays as long as its study, so that each change finds them. It needs edition 8.
+	To []string `json:"to,omitempty"`
 	// Instances counts what the study showed at the time of a mark. It needs edition 8.
 	Instances int64 `json:"instances,omitempty"`
 
@@ -65,7 +65,7 @@ var table = rec.Register(rec.Kind[record]{
 		if r.shelf != shelfCursor {
 			e.Studies, e.Expires = []string{r.Study}, r.At.Add(marksKept)
 		}
-		if r.To != "" {
+		if len(r.To) > 0 {
 			e.Expires = time.Time{}
 		}
 		return e, nil

@@ -37,10 +37,10 @@ type Config struct {
 	Check func(context.Context, Rule) error
 	// Queue durably queues the studies that a rule selected. It may get the same change twice.
 	Queue func(context.Context, Rule, []catalog.ChangeEntry) error
-	// Follow durably queues a corrected study again for a rule that has sent it with its patient.
+	// Follow durably queues what a correction or a rejection means for a destination that may have the study.
 	// The rule has only a name and a destination. Follow may get the same change twice.
 	Follow func(context.Context, Rule, catalog.ChangeEntry) error
-	// Cancel drops the studies that a removed rule has queued.
+	// Cancel drops the studies that a rule has queued, once the rule is off.
 	Cancel func(ctx context.Context, rule string) error
 	// IsResult reports whether an instance with this calling AE came back from a destination.
 	IsResult func(callingAE string) bool

@@ -105,6 +105,9 @@ func (w *world) start() {
 			return nil
 		},
 		Follow: func(ctx context.Context, r Rule, c catalog.ChangeEntry) error {
+			if c.Kind == catalog.ChangeRejected { // it sends no study
+				return nil
+			}
 			return w.queue(ctx, r, []catalog.ChangeEntry{c})
 		},
 		Cancel:   func(_ context.Context, rule string) error { w.cancelled = append(w.cancelled, rule); return nil },
@@ -251,7 +254,7 @@ func TestResultsTriggerNothing(t *testing.T) {
 		w.expect()
 		var kept []string
 		for r := range w.routes.records(w.Context(), shelfMark) {
-			kept = append(kept, r.Rule+" "+r.To)
+			kept = append(kept, r.Rule+" "+strings.Join(r.To, " "))
 		}
 		if slices.Sort(kept); !slices.Equal(kept, []string{"ai AI", "reports RIS"}) { // corrections must find these
 			w.Errorf("the marks %q were kept", kept)
@@ -314,7 +317,7 @@ func TestOffOnAndRemove(t *testing.T) {
 		w.check(w.routes.Remove(w.Context(), admin, "a"))
 		w.store(4, "CT", "CT1")
 		w.expect()
-		if err := w.routes.Remove(w.Context(), admin, "a"); !errors.Is(err, status.ErrNotFound) || !slices.Equal(w.cancelled, []string{"a"}) {
+		if err := w.routes.Remove(w.Context(), admin, "a"); !errors.Is(err, status.ErrNotFound) || !slices.Equal(w.cancelled, []string{"a", "a"}) {
 			w.Errorf("second removal: %v; cancelled %q", err, w.cancelled)
 		}
 	})

@@ -115,6 +115,10 @@ type Entry struct {
 	// OnlyCorrected if nothing else has. Both need edition 8.
 	Corrected     bool `json:"corrected,omitempty"`
 	OnlyCorrected bool `json:"only_corrected,omitempty"`
+	// Held is set once a route has delivered the whole study. Rejected marks the question whether a
+	// route's receiver has followed a rejection. Such an entry sends nothing. Both need edition 8.
+	Held     bool `json:"held,omitempty"`
+	Rejected bool `json:"rejected,omitempty"`
 	// Node is the node that began the last attempt of an ordered entry.
 	Node []byte `json:"node,omitempty"`
 	// Awaits lists the tokens of the answers that the destination still owes. Denied is the reason of
@@ -158,6 +162,9 @@ func (e *Entry) key() string {
 	if policyOf(e.Kind).ordered || e.Gap {
 		return Digest(e.id(), e.Study, fmt.Sprint(e.Change, e.Part, e.Queued.UnixNano()), string(e.Data))
 	}
+	if e.Rejected {
+		return Digest(e.Study, e.To, e.Route, Rejection)
+	}
 	if e.Content != "" {
 		return Digest(e.Study, e.Series, e.Kind, e.To, e.Profile, e.Route, e.By, e.Content)
 	}
@@ -169,6 +176,9 @@ func (e *Entry) key() string {
 
 // Waits reports whether an entry has yet to reach a final state.
 func (e *Entry) Waits() bool { return e.State == Waiting || e.State == Sending || e.State == Awaiting }
+
+// WasDelivered reports whether the destination got the whole study, as the study was at some time.
+func (e *Entry) WasDelivered() bool { return e.Held || e.Sent > 0 && e.Sent == e.Instances }
 
 // IsRefused reports whether an entry waits after a refusal.
 func (e *Entry) IsRefused() bool {

@@ -15,6 +15,12 @@ const (
 	followWait = 2 * time.Minute
 )
 
+// RouteIsOff is the reason why an entry of a route that is off does not leave.
+const RouteIsOff = "the route is off"
+
+// ErrRejectedThere fails an entry that is marked Rejected.
+var ErrRejectedThere = Fail(Final, errors.New(oldCopy+"it may have images that were rejected since; remove them there, then cancel this entry"))
+
 // IsOldCopy reports whether the error of an entry comes from OldCopy.
 func IsOldCopy(text string) bool { return strings.HasPrefix(text, oldCopy) }
 

@@ -159,6 +159,7 @@ func (e *Entry) ask(asked Entry, now time.Time) (changed bool) {
 		if *e = asked; e.State != "" {
 			return true
 		}
+	case e.Route != "" && e.OnlyCorrected && !asked.Corrected: // a correction has overtaken the route, and may send less
 	case policyOf(e.Kind).ordered, asked.By == "" && asked.Change != 0 && asked.Change <= e.Change && asked.Restored == e.Restored:
 		return false
 	}
@@ -264,9 +265,12 @@ func (q *Queue) Retry(ctx context.Context, ids []string, state string, named boo
 }
 
 // Cancel ends entries that wait, are being sent or have failed. It returns their number.
-func (q *Queue) Cancel(ctx context.Context, ids []string) (int, error) { return q.cancel(ctx, ids, "") }
+func (q *Queue) Cancel(ctx context.Context, ids []string) (int, error) {
+	return q.CancelFor(ctx, ids, "")
+}
 
-func (q *Queue) cancel(ctx context.Context, ids []string, why string) (int, error) {
+// CancelFor is Cancel with a reason, which replaces the error of each entry.
+func (q *Queue) CancelFor(ctx context.Context, ids []string, why string) (int, error) {
 	return q.edit(ctx, ids, func(_ int, e *Entry) bool {
 		open := e.Waits() || e.State == Failed
 		e.end(Cancelled, q.now())

@@ -195,7 +195,7 @@ func (q *Queue) abandon(ctx context.Context, l Lane) error {
 		return !e.Local
 	}, ShelfFailed, ShelfQueued)
 	if err == nil {
-		_, err = q.cancel(ctx, ids, "the destination no longer asks for it")
+		_, err = q.CancelFor(ctx, ids, "the destination no longer asks for it")
 	}
 	if err != nil || waits {
 		return err
