@@ -191,8 +191,8 @@ func (l lack) accept(ctx context.Context, r *catalog.Reader, device, study strin
 	for _, uid := range gone {
 		a.Digests = append(a.Digests, digest(uid))
 	}
-	slices.Sort(a.Digests)
-	l.OfSteps, l.Due = 0, 0
+	a.Digests = slices.Compact(slices.Sorted(slices.Values(append(a.Digests, l.More...))))
+	l.OfSteps, l.More = 0, nil
 	l.keep(slices.DeleteFunc(slices.Clone(uids), a.has))
 	if _, err := r.Study(ctx, l.study); err != nil { // without a study, nothing would remove an acceptance
 		return 0, []record.Change{lacks.Put(l)}, unlessNotFound(err)

@@ -17,11 +17,11 @@ var goldenLack string
 const UIDsMax = uidsMax
 
 func TestTheStoredLackStays(t *testing.T) {
-	w := lacks.Put(lack{Version: lackVersion, study: "2.25.1", OfSteps: 5000, Due: 5002, UIDs: []string{"2.25.1.7"}}).Record()
+	w := lacks.Put(lack{Version: lackVersion, study: "2.25.1", OfSteps: 5000, More: []string{"0123456789abcdef"}, UIDs: []string{"2.25.1.7"}}).Record()
 	if got := fmt.Sprintf("%s\n%s\n", w.Key, w.Body); got != goldenLack {
 		t.Errorf("got %s, want %s", got, goldenLack)
 	}
-	if got, err := decode(w); err != nil || got.count() != 5000 || got.Due != 5002 {
+	if got, err := decode(w); err != nil || got.count() != 5000 || len(got.More) != 1 {
 		t.Errorf("got %+v, error %v", got, err)
 	}
 }

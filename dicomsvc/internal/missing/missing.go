@@ -31,6 +31,8 @@ const (
 	keyPrefix   = "missing "
 	// uidsMax bounds the UIDs of a record. It keeps the last ones, which a sender sends last.
 	uidsMax = 4096
+	// moreMax bounds the digests of further ones, so that the record stays under a MiB.
+	moreMax = 32768
 	// Count always looks up the UIDs of a record of up to checkedMax.
 	checkedMax = 128
 	// orphanKept is how long a record stays without its study.
@@ -40,10 +42,10 @@ const (
 // A lack is the record of one study. Its index is the count.
 type lack struct {
 	Version int `json:"version"`
-	// OfSteps counts the missing instances if UIDs does not have all. The performed steps list them.
+	// OfSteps counts the missing instances if UIDs does not have all. The performed steps or More have the rest.
 	OfSteps int `json:"of_steps,omitempty"`
-	// Due is set if neither UIDs nor a step lists all. The study is short until it has as many versions.
-	Due int `json:"due,omitempty"`
+	// More has the sorted digests of the missing instances that neither UIDs nor a step lists.
+	More []string `json:"more,omitempty"`
 	// UIDs are the missing instances. Release 1.0.0 left out those of performed steps.
 	UIDs []string `json:"uids,omitempty"`
 
@@ -228,34 +230,50 @@ func (l *lack) refresh(ctx context.Context, r *catalog.Reader, counted string) (
 			uids = append(uids, s.listed...)
 		}
 	}
-	if uids, err = absent(ctx, r, append(uids, l.UIDs...)); len(uids) > 0 {
-		var accepted acceptance
+	ofSteps := slices.Sorted(slices.Values(uids))
+	var accepted acceptance
+	if uids, err = absent(ctx, r, append(uids, l.UIDs...)); len(uids)+len(l.More) > 0 && err == nil {
 		accepted, err = acceptances.Load(ctx, r, acceptedPrefix+l.study)
 		uids = slices.DeleteFunc(uids, accepted.has)
 	}
 	// A record of release 1.0.0 has only the count, which stays once the catalog has forgotten the steps.
-	if len(steps) > 0 || len(l.UIDs) >= uidsMax || l.Due > 0 {
+	if len(steps) > 0 || len(l.UIDs) >= uidsMax || len(l.More) > 0 {
 		l.OfSteps = 0
 	}
 	l.keep(uids)
-	if err == nil && (l.Due > 0 || len(steps) == 0 && len(uids) > uidsMax) {
-		err = l.countUnlisted(ctx, r, len(uids))
+	if err == nil && (len(l.More) > 0 || len(uids) > uidsMax) {
+		err = l.refreshMore(ctx, r, uids, ofSteps, accepted)
 	}
 	return uids, err
 }
 
-// countUnlisted keeps count of the missing instances whose UIDs nothing lists any more.
-func (l *lack) countUnlisted(ctx context.Context, r *catalog.Reader, listed int) error {
-	arrived := 0
-	if study, err := r.Study(ctx, l.study); err == nil {
-		arrived = study.Versions
-	} else if !status.IsNotFound(err) {
-		return err
+// refreshMore keeps the digests of the missing instances that neither l.UIDs nor the sorted ofSteps list.
+func (l *lack) refreshMore(ctx context.Context, r *catalog.Reader, uids, ofSteps []string, accepted acceptance) error {
+	more, listed := map[string]bool{}, 0
+	for _, d := range l.More {
+		more[d] = true
 	}
-	if l.Due = max(l.Due, arrived+listed); l.Due-arrived > len(l.UIDs) {
-		l.OfSteps = l.Due - arrived
-	} else {
-		l.Due = 0
+	for i, uid := range uids {
+		if _, isOfStep := slices.BinarySearch(ofSteps, uid); isOfStep || i >= len(uids)-uidsMax {
+			delete(more, digest(uid))
+			listed++
+		} else {
+			more[digest(uid)] = true
+		}
+	}
+	for _, d := range accepted.Digests {
+		delete(more, d)
+	}
+	if len(more) > 0 {
+		for v, err := range r.Versions(ctx, l.study, "") {
+			if err != nil {
+				return err
+			}
+			delete(more, digest(v.Instance.SOPInstanceUID))
+		}
+	}
+	if l.More = slices.Sorted(maps.Keys(more)); len(more) > 0 {
+		l.More, l.OfSteps = l.More[:min(len(more), moreMax)], listed+len(more)
 	}
 	return nil
 }
@@ -276,7 +294,7 @@ func Recount(ctx context.Context, s *record.Store, by catalog.Principal, study s
 		if _, err := l.refresh(ctx, s.Reader(), ""); err != nil {
 			return err
 		}
-		if l.OfSteps == was.OfSteps && slices.Equal(l.UIDs, was.UIDs) {
+		if l.OfSteps == was.OfSteps && slices.Equal(l.UIDs, was.UIDs) && slices.Equal(l.More, was.More) {
 			return record.ErrUnchanged
 		}
 		if isErased, err := s.Reader().Erased(ctx, study); err != nil || !isErased {

@@ -271,7 +271,7 @@ func TestTheBeginningOfALongListIsNotForgotten(t *testing.T) {
 			uids = append(uids, image("2.25.1", n))
 		}
 		w.is(missing.Recount(w.Context(), w.archive.Ring().Records(), admin, "2.25.1", uids...), nil)
-		w.send("2.25.1", 4, missing.UIDsMax+3)
+		w.send("2.25.1", 4, missing.UIDsMax+9) // the last six were not announced
 		w.rest()
 		w.lacks("2.25.1", 4)
 		w.send("2.25.1", 0, 0)
