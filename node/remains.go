@@ -36,6 +36,8 @@ type opened struct {
 	vault     *vault.Vault
 	ringEpoch uint64
 	journals  []*journal.Journal // a node's own comes first
+
+	unusedLogs map[string]error // by directory; see CatchUp
 }
 
 // OpenRemains opens the directory of a node that no process serves. As at a start of the node, files in it change: work on a copy where

@@ -139,7 +139,13 @@ func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 		if id, err := member.LoadIdentity(cfg.FS, dir); err == nil {
 			cfg.Sites[id.Node] = id.Site
 		}
-		if err := openJournalIn(cfg.FS, dir, all); err != nil {
+		err := openJournalIn(cfg.FS, dir, all)
+		for _, r := range all {
+			if unused := r.unusedLogs[dir]; unused != nil {
+				err = errors.Join(err, fmt.Errorf("the node's log may have later corrections: %w", unused))
+			}
+		}
+		if err != nil {
 			cfg.Unopened = append(cfg.Unopened, rescue.UnopenedJournal{Dir: dir, Why: err.Error()})
 		}
 	}
