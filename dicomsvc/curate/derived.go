@@ -5,6 +5,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -19,6 +22,8 @@ import (
 
 const lapsedWhy = "the study shows other objects now"
 
+var errChanged = fmt.Errorf("%w: the corrections of the study have changed meanwhile", status.ErrConflict)
+
 // A Deriver returns the correction that the rule of made gives for an object with its received header, or
 // nil. isKnown is false if that rule was removed.
 type Deriver func(ctx context.Context, made *catalog.CorrectionRecord, in catalog.Shown, header *dicom.Dataset) (now *catalog.Correction, isKnown bool, err error)
@@ -27,7 +32,10 @@ type Deriver func(ctx context.Context, made *catalog.CorrectionRecord, in catalo
 func DeriveWith(s *Service, f Deriver) { s.deriver.Store(&f) }
 
 // A lineage is an automatic correction, and the last one that has replaced it. Their IDs begin alike.
-type lineage struct{ first, last *catalog.CorrectionRecord }
+type lineage struct {
+	first, last *catalog.CorrectionRecord
+	left        []*catalog.CorrectionRecord // replaced, but a failure has left them in force
+}
 
 // lineagesOf returns the lineages of a study that no person has undone, the oldest first.
 func lineagesOf(ctx context.Context, r *catalog.Reader, study string) (list []lineage, _ error) {
@@ -39,9 +47,12 @@ func lineagesOf(ctx context.Context, r *catalog.Reader, study string) (list []li
 		if i := slices.IndexFunc(list, func(l lineage) bool {
 			return bytes.HasPrefix(c.ID[:], l.first.ID[:sharedIDBytes]) && c.Kind == l.first.Kind && c.Series == l.first.Series
 		}); i >= 0 {
+			if !list[i].last.Undone() {
+				list[i].left = append(list[i].left, list[i].last)
+			}
 			list[i].last = c
 		} else {
-			list = append(list, lineage{c, c})
+			list = append(list, lineage{first: c, last: c})
 		}
 	}
 	return slices.DeleteFunc(list, func(l lineage) bool { return l.last.Undone() && l.last.UndoneWhy != lapsedWhy }), err
@@ -69,6 +80,11 @@ func (r *reading) derive(ctx context.Context, commands []catalog.Command) error 
 	slices.SortStableFunc(firsts, func(a, b catalog.Shown) int { return a.Instance.ReceivedAt.Compare(b.Instance.ReceivedAt) })
 	renewed := map[string]bool{} // the later corrections of the same kind must stay on top of a new one
 	for _, l := range list {
+		for _, old := range l.left {
+			if err := r.replace(ctx, lineage{last: old}, nil); err != nil && !refusesOne(err) {
+				return err
+			}
+		}
 		sources := slices.DeleteFunc(slices.Clone(firsts), func(in catalog.Shown) bool {
 			return l.first.Series == "" && in.Instance.StudyInstanceUID != r.study || l.first.Series != "" && in.Instance.SeriesInstanceUID != l.first.Series
 		})
@@ -93,7 +109,10 @@ func (r *reading) derive(ctx context.Context, commands []catalog.Command) error 
 		if was == nil && now == nil || was != nil && now != nil && setsTheSame(was, now) && !renewed[kind] {
 			continue
 		}
-		if err = r.replace(ctx, l.last, now); err != nil && !refusesOne(err) && !status.IsNotFound(err) {
+		if now != nil && now.Kind == catalog.MoveStudy && isMerged(claim) {
+			continue
+		}
+		if err = r.replace(ctx, l, now); errors.Is(err, errChanged) || err != nil && !refusesOne(err) && !status.IsNotFound(err) {
 			return err
 		}
 		renewed[kind] = renewed[kind] || now != nil && err == nil
@@ -106,8 +125,8 @@ func setsTheSame(a, b *catalog.Correction) bool {
 }
 
 // ruledNow returns what the rule makes of the first source to which it applies. A move never just ends,
-// because the study would go back to an ID that the rule has repaired. The correction of a removed rule ends
-// with the received values that it has replaced.
+// because the study would go back to an ID that the rule has repaired. Without its rule, it takes the shown
+// description. Another correction of a removed rule ends with the received values that it has replaced.
 func (r *reading) ruledNow(ctx context.Context, l lineage, was *catalog.Correction, sources []catalog.Shown, commands []catalog.Command) (*catalog.Correction, error) {
 	isMove := l.first.Kind == catalog.MoveStudy
 	isOutdated, err := catalog.Outdates(ctx, r.catalog.Reader, commands, l.last)
@@ -125,6 +144,13 @@ func (r *reading) ruledNow(ctx context.Context, l lineage, was *catalog.Correcti
 		if now != nil || err != nil {
 			return now, err
 		}
+	}
+	if i := slices.IndexFunc(sources, func(in catalog.Shown) bool { return !in.Whose.Stray }); isMove && was != nil && i >= 0 {
+		shown, err := r.values(ctx, sources[i].Located)
+		if err != nil {
+			return nil, err
+		}
+		return moveTo(was.To, shown.PatientAttributes)
 	}
 	if isMove || !isKnown && !isOutdated {
 		return was, nil
@@ -165,8 +191,15 @@ func (r *reading) undecided(ctx context.Context, c *catalog.Correction) (*catalo
 	set.Elements = slices.DeleteFunc(set.Elements, func(el dicom.Element) bool {
 		isDecided, failed := catalog.HasDecided(ctx, r.catalog.Reader, r.study, c.Series, []dicom.Tag{el.Tag})
 		err = cmp.Or(err, failed)
-		return isDecided && el.Tag != dicom.SpecificCharacterSet
+		return isDecided && el.Tag != dicom.SpecificCharacterSet && el.Tag != dicom.EditsTag
 	})
+	if set.Get(dicom.EditsTag) != nil && err == nil {
+		var edits []dicom.Edit
+		if edits, err = r.spareEdited(ctx, c); len(dicom.EditsElement(edits).Value) > sparedEditBytesMax {
+			edits = slices.DeleteFunc(edits, func(e dicom.Edit) bool { return e.Instance != "" })
+		}
+		set.Set(dicom.EditsElement(edits))
+	}
 	rest := *c
 	if err == nil {
 		rest.Attributes, err = set.Encode(nil, dicom.ExplicitVRLittleEndian)
@@ -174,32 +207,133 @@ func (r *reading) undecided(ctx context.Context, c *catalog.Correction) (*catalo
 	return &rest, err
 }
 
-// replace ends the last correction of a lineage, and makes now unless that is nil.
-func (r *reading) replace(ctx context.Context, last *catalog.CorrectionRecord, now *catalog.Correction) (err error) {
-	commands := []catalog.Command{catalog.UndoCorrection{ID: last.ID, Why: lapsedWhy}}
-	if now != nil {
-		related, err := catalog.CorrectionsSharing(ctx, r.catalog.Reader, last.ID[:sharedIDBytes])
+// spareEdited returns a rule's edits for the objects of a series, without those that would replace a person's
+// edit. It does not copy the person's edits, because a copy would outlive their undo.
+func (r *reading) spareEdited(ctx context.Context, c *catalog.Correction) (left []dicom.Edit, _ error) {
+	type place struct {
+		tag      dicom.Tag
+		instance string
+	}
+	edited, contested := map[place]bool{}, map[dicom.Tag]bool{}
+	all, err := catalog.CorrectionsNaming(ctx, r.catalog.Reader, catalog.PatientKey{}, r.study)
+	for _, made := range all {
+		if made.Kind == catalog.CorrectSeries && made.Series == c.Series && !made.Undone() && !made.IsAutomatic() {
+			edits, failed := editsOf(&made.Correction)
+			err = cmp.Or(err, failed)
+			for _, e := range edits {
+				tag, _ := e.Tags()
+				edited[place{tag, e.Instance}], contested[tag] = true, true
+			}
+		}
+	}
+	edits, failed := editsOf(c)
+	for _, e := range edits {
+		switch tag, _ := e.Tags(); {
+		case edited[place{tag, ""}], edited[place{tag, e.Instance}]:
+		case !contested[tag], e.Instance != "":
+			left = append(left, e)
+		default:
+			for in, err := range r.catalog.Served(ctx, r.study, c.Series) {
+				if err != nil {
+					return nil, err
+				} else if e.Instance = in.SOPInstanceUID; !edited[place{tag, e.Instance}] {
+					left = append(left, e)
+				}
+			}
+		}
+	}
+	return left, cmp.Or(err, failed)
+}
+
+// editsOf returns the edits that a correction has for any objects.
+func editsOf(c *catalog.Correction) (edits []dicom.Edit, _ error) {
+	set, err := dicom.Decode(c.Attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil || set.Get(dicom.EditsTag) == nil {
+		return nil, err
+	}
+	for lines := json.NewDecoder(bytes.NewReader(set.Get(dicom.EditsTag).Value)); err == nil && lines.More(); {
+		var e dicom.Edit
+		err = lines.Decode(&e)
+		edits = append(edits, e)
+	}
+	return edits, err
+}
+
+// moveTo returns a move to a patient, who gets a description.
+func moveTo(to catalog.PatientKey, description []byte) (*catalog.Correction, error) {
+	set, err := dicom.Decode(description, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil {
+		return nil, err
+	}
+	set.SetStrings(dicom.PatientID, to.ID)
+	if set.Remove(dicom.IssuerOfPatientID); to.Issuer != "" {
+		set.SetStrings(dicom.IssuerOfPatientID, to.Issuer)
+	}
+	description, err = set.Encode(nil, dicom.ExplicitVRLittleEndian)
+	return &catalog.Correction{Kind: catalog.MoveStudy, To: to, PatientAttributes: description}, err
+}
+
+// replace makes now unless that is nil, and then ends the last correction of a lineage. It returns
+// errChanged if somebody else has decided since l was read.
+func (r *reading) replace(ctx context.Context, l lineage, now *catalog.Correction) error {
+	if now == nil {
+		return r.propose(ctx, l.last, catalog.UndoCorrection{ID: l.last.ID, Why: lapsedWhy})
+	}
+	d := Decision{Correction: *now}
+	if d.Study = r.study; d.Kind == catalog.MoveStudy {
+		err := mover{r.Service}.requireSamePerson(ctx, &d)
+		if errors.Is(err, status.ErrConflict) && !l.last.Undone() { // the study stays, with the shown description
+			if now, err = moveTo(l.last.To, now.PatientAttributes); err == nil {
+				d.Correction = *now
+			}
+		}
 		if err != nil {
 			return err
 		}
-		d := Decision{Correction: *now}
-		d.ID, d.Study, d.Why = related[len(related)-1].ID, r.study, last.Why
-		binary.BigEndian.PutUint16(d.ID[sharedIDBytes:], binary.BigEndian.Uint16(d.ID[sharedIDBytes:])+1)
-		if d.Kind == catalog.MoveStudy {
-			if err := (mover{r.Service}).requireSamePerson(ctx, &d); err != nil {
-				return err
-			}
-		}
-		commands = slices.Insert(commands, 0, catalog.Command(catalog.Correct{Correction: d.Correction}))
 	}
+	// The ID is chosen before the check. Two callers that pass the check therefore have the same ID.
+	related, err := catalog.CorrectionsSharing(ctx, r.catalog.Reader, l.last.ID[:sharedIDBytes])
+	if err = cmp.Or(err, r.requireUnchanged(ctx, l)); err != nil {
+		return err
+	}
+	d.ID, d.Study, d.Why = related[len(related)-1].ID, r.study, l.last.Why
+	binary.BigEndian.PutUint16(d.ID[sharedIDBytes:], binary.BigEndian.Uint16(d.ID[sharedIDBytes:])+1)
+	if err := r.propose(ctx, l.last, catalog.Correct{Correction: d.Correction}); err != nil {
+		if _, absent := r.catalog.Correction(ctx, d.ID); absent == nil {
+			return errChanged
+		}
+		return err
+	} else if l.last.Undone() {
+		return nil
+	}
+	return r.replace(ctx, l, nil)
+}
+
+// requireUnchanged returns errChanged if a lineage has changed, or if its move must no longer be renewed.
+func (r *reading) requireUnchanged(ctx context.Context, l lineage) error {
+	list, err1 := lineagesOf(ctx, r.catalog.Reader, r.study)
+	claim, err2 := r.catalog.Claim(ctx, r.study)
+	isSame := slices.ContainsFunc(list, func(now lineage) bool { return now.last.ID == l.last.ID && now.last.Undone() == l.last.Undone() })
+	if err := cmp.Or(err1, err2); err != nil || isSame && (l.last.Kind != catalog.MoveStudy || !claim.Moved() && !isMerged(claim)) {
+		return err
+	}
+	return errChanged
+}
+
+// isMerged reports whether a merge has followed the last move of a study. A new move would have to name the
+// survivor, and an unmerge would leave the study there.
+func isMerged(c catalog.Claim) bool { return c.Named != c.Patient }
+
+// propose proposes a command about an automatic correction, and records that in the audit log.
+func (r *reading) propose(ctx context.Context, about *catalog.CorrectionRecord, command catalog.Command) (err error) {
 	c, err := r.cfg.Guard.Begin(r.cfg.Ring.AsSystem(), access.Curate)
-	c.Study, c.Outcome = r.study, last.Kind.String()
-	r.noteCorrection(ctx, &c, &last.Correction)
+	c.Study, c.Outcome = r.study, about.Kind.String()
+	r.noteCorrection(ctx, &c, &about.Correction)
 	defer func() { c.End(ctx, err) }()
 	if err != nil {
 		return err
 	}
 	soon, cancel := context.WithTimeout(ctx, backfillPatience)
 	defer cancel()
-	return r.decide(soon, c.Who, commands...)
+	return r.decide(soon, c.Who, command)
 }

@@ -64,4 +64,12 @@ const (
 	describeRetry   = time.Minute
 	// describePatience is how long a person's decision waits for the new values.
 	describePatience = 5 * time.Second
+	// sparedEditBytesMax keeps a rule's edits for single objects within the 32 KiB of a correction.
+	sparedEditBytesMax = 24 << 10
 )
+
+// idleReadsMax bounds the headers that are read to see whether an undo would change nothing.
+const idleReadsMax = 200
+
+// movesSoughtAtOnce bounds the corrections that one call of mayHaveMoves reads.
+const movesSoughtAtOnce = 1000

@@ -230,6 +230,8 @@ func (rs Referrers) search(hasMoves bool) *referrerSearch {
 			return unchecked
 		case image.Whose.Patient == own.Patient && (own.Patient.ID != "" || image.StudyInstanceUID == from.ShownIn()):
 			return refersToNone
+		case !hasMoves && !wasOf(ctx, cfg.Catalog, image, own.Patient):
+			return unchecked
 		case change.NewStudy, hasMoves && (image.Amendment != nil || own.Refiled):
 			return refersToMoved
 		}
@@ -239,6 +241,30 @@ func (rs Referrers) search(hasMoves bool) *referrerSearch {
 		}
 		return unchecked
 	}}
+}
+
+// wasOf reports whether an image came as a patient's, or was in a study that a move gave to that patient.
+// After an error it reports true.
+func wasOf(ctx context.Context, c *catalog.Catalog, image catalog.Shown, patient catalog.PatientKey) bool {
+	stored := image.Instance.StudyInstanceUID
+	study, err1 := c.Study(ctx, stored)
+	made, err2 := catalog.CorrectionsNaming(ctx, c.Reader, catalog.PatientKey{}, stored)
+	if err1 != nil && !status.IsNotFound(err1) || err2 != nil {
+		return true
+	}
+	former := []catalog.PatientKey{image.Instance.PatientKey}
+	if err1 == nil {
+		former = append(former, study.PatientKey)
+	}
+	for _, m := range made {
+		if m.Kind == catalog.MoveStudy || m.Kind == catalog.MoveSeries && m.Series == image.Instance.SeriesInstanceUID {
+			former = append(former, m.To)
+		}
+	}
+	return slices.ContainsFunc(former, func(key catalog.PatientKey) bool {
+		key, err := c.Survivor(ctx, key)
+		return err != nil || catalog.SameID(key, patient)
+	})
 }
 
 // movedCopyOf returns the copy that the move of a single image shows in its place. Error: ErrNotFound.
@@ -269,7 +295,7 @@ func (rs Referrers) Review(ctx context.Context, study string, arrived []string) 
 	hasMoves := slices.ContainsFunc(made, func(c *catalog.CorrectionRecord) bool {
 		return c.Kind == catalog.MoveSeries || c.Kind == catalog.MoveStudy
 	})
-	if !hasMoves && (len(arrived) == 0 || !isCorrected(ctx, rs.Service.catalog.Reader)) || err != nil {
+	if !hasMoves && (len(arrived) == 0 || !rs.mayHaveMoves(ctx)) || err != nil {
 		return err
 	}
 	r := rs.search(hasMoves)
@@ -284,10 +310,22 @@ func (rs Referrers) Review(ctx context.Context, study string, arrived []string) 
 	return err
 }
 
-// isCorrected reports whether the ring has made any correction. After an error it reports true.
-func isCorrected(ctx context.Context, c *catalog.Reader) bool {
-	for range catalog.CorrectionsIn(ctx, c, catalog.CorrectionRange{}) {
-		return true
+// mayHaveMoves reports false if no move in force can have given images to another person. Each call goes on
+// where the last one has stopped.
+func (rs Referrers) mayHaveMoves(ctx context.Context) bool {
+	sought, n := &rs.Service.sought, 0
+	from := cmp.Or(sought.Load(), &catalog.CorrectionRecord{})
+	if now, err := rs.Service.catalog.Correction(ctx, from.ID); err != nil || now.Number != from.Number { // as after a rewind
+		from = &catalog.CorrectionRecord{}
+	}
+	for c, err := range catalog.CorrectionsIn(ctx, rs.Service.catalog.Reader, catalog.CorrectionRange{First: from.Number}) {
+		if err != nil {
+			return true
+		}
+		sought.Store(c)
+		if n++; n > movesSoughtAtOnce || !c.Undone() && (c.Kind == catalog.MoveSeries || c.Kind == catalog.MoveStudy && !c.IsAutomatic()) {
+			return true
+		}
 	}
 	return false
 }

@@ -48,6 +48,7 @@ type Service struct {
 	catalog *catalog.Catalog
 	undone  undoHook
 	deriver atomic.Pointer[Deriver]
+	sought  atomic.Pointer[catalog.CorrectionRecord] // where mayHaveMoves has stopped
 }
 
 // An undoHook holds the function of AfterUndo.

@@ -124,7 +124,7 @@ func TestAReportAboutMovedImagesLeavesOnlyAfterAnAnswer(t *testing.T) {
 }
 
 func TestALateReportInAnotherStudyLeavesOnlyAfterAnAnswer(t *testing.T) {
-	const exam, later, strangers = "2.25.71", "2.25.72", "2.25.73"
+	const exam, later, strangers, prior = "2.25.71", "2.25.72", "2.25.73", "2.25.74"
 	const evidence = dicom.CurrentRequestedProcedureEvidenceSequence
 	for name, move := range map[string]curate.Decision{
 		"series": {Kind: catalog.MoveSeries, Series: exam + ".1", ToUID: strangers},
@@ -152,12 +152,17 @@ func TestALateReportInAnotherStudyLeavesOnlyAfterAnAnswer(t *testing.T) {
 				d.storeReport(later, "2", "ELM", evidence, exam+".1.1")
 				d.storeReport(later, "3", "ELM", evidence, later+".1.1")
 				d.storeReport(later, "4", "ELM", evidence, strangers+".1.1") // no move has made that one foreign
+				d.storeCT(prior, "TEMP")
+				time.Sleep(5 * time.Second)
+				_, err = a.Correct(d.Context(), sender, curate.Decision{Kind: catalog.MoveStudy, Study: prior, To: stranger.PatientKey, Why: "identified"})
+				d.must(err)
+				d.storeReport(later, "5", "ELM", evidence, prior+".1.1") // that one was never this patient's
 				b := d.create(share.Request{Studies: []string{later}})
 				d.open(b, "")
 				want := func(when, reports string) {
 					time.Sleep(5 * time.Second)
 					got, listing := "", d.get(b, "dicom-web/instances", 200)
-					for _, n := range []string{"2", "3", "4"} {
+					for _, n := range []string{"2", "3", "4", "5"} {
 						if strings.Contains(listing, later+"."+n+".1") {
 							got += n
 						}
@@ -166,10 +171,10 @@ func TestALateReportInAnotherStudyLeavesOnlyAfterAnAnswer(t *testing.T) {
 						d.Errorf("%s, the link has the reports %q, want %q", when, got, reports)
 					}
 				}
-				want("after the move", "34")
+				want("after the move", "345")
 				_, err = a.Curation().UndoCorrection(d.Context(), sender, made.Number, "mistake")
 				d.must(err)
-				want("after the undo", "234")
+				want("after the undo", "2345")
 			})
 		})
 	}

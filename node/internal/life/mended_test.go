@@ -27,7 +27,7 @@ func TestNothingStaysOfAMistake(t *testing.T) {
 			w.rejectTheFirstImage, w.moveTheSeriesOfAnotherExam, w.correctTheSideAtTheScanner,
 			w.importAnOlderStrangersStudy, w.answerWithAKnownPatientsID, w.undoWhatWasReplaced, w.scanHalfNames,
 			w.resendAsAnotherPerson, w.resendAsAnotherPicture, w.resendWithAnOverlay, w.resendOverACuratorsCorrection,
-			w.rejectTheImageOfARule, w.rejectTheImageOfAResend, w.undoWhatChangedNothing, w.rejectAnImageOfARemovedDevice, w.readTwoPeopleWithOneID,
+			w.rejectTheImageOfARule, w.rejectAfterARulesMove, w.rejectTheImageOfAResend, w.undoWhatChangedNothing, w.rejectAnImageOfARemovedDevice, w.readTwoPeopleWithOneID,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("story %d: %s: %s", i, failed.rule, failed.detail)
@@ -132,6 +132,40 @@ func (w *world) rejectTheImageOfARule() {
 	w.do(root, "DELETE /device-rules/old", nil)
 	w.judgeFirstImage(s, "restore")
 	w.wantListed(s, "KNEE"+p.home.id, "MAKER")
+}
+
+// rejectAfterARulesMove rejects the first image of a study whose patient was merged, and of one whose rule was removed.
+func (w *world) rejectAfterARulesMove() {
+	w.register("OLDDX", hospitals[0])
+	w.do(root, "POST /device-rules", object{"name": "dx", "from": "OLDDX", "edits": []object{
+		{"action": "set", "attribute": "IssuerOfPatientID", "value": hospitals[0]},
+	}})
+	time.Sleep(5 * time.Second)
+	scan := func(id, born string, names ...string) *study {
+		p := w.newcomer("ROWAN", "RITA", born)
+		s := w.newStudy(p, p.home)
+		for _, name := range names {
+			file := image(w.newItem(s), description{name: name, born: p.born, sex: p.sex}, p.home)
+			file.SetStrings(dicom.PatientID, id)
+			file.SetStrings(dicom.IssuerOfPatientID, "MAKER")
+			w.storeAs("OLDDX", file)
+			time.Sleep(5 * time.Second)
+		}
+		return s
+	}
+	merged := scan("DX-FIRST", "19510203", "ROWAN^RITA^WRONG", "ROWAN^RITA")
+	scan("DX-SURVIVOR", "19510203", "ROWAN^RITA")
+	merge := w.do(root, "POST /corrections", object{
+		"kind": "patient merge", "patient": "DX-FIRST^^^" + hospitals[0], "to": "DX-SURVIVOR^^^" + hospitals[0], "why": "a mistake",
+	})
+	w.judgeFirstImage(merged, "reject")
+	w.undo(int(merge["number"].(float64)))
+	w.wantListed(merged, "DX-FIRST", "DX-SURVIVOR")
+
+	s := scan("DX-OTHER", "19720405", "SORREL^SUE^WRONG", "SORREL^SUE")
+	w.do(root, "DELETE /device-rules/dx", nil)
+	w.judgeFirstImage(s, "reject")
+	w.wantListed(s, `"`+hospitals[0]+`"`, "WRONG")
 }
 
 func (w *world) rejectTheImageOfAResend() {
