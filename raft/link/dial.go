@@ -44,6 +44,8 @@ type dial struct {
 	done chan struct{}
 	c    *conn
 	err  error
+	// over is closed when the attempt has ended. done comes earlier if a connection is there.
+	over chan struct{}
 
 	route  route
 	tunnel *tunnel // on that route, if the attempt starts with an open one
@@ -217,10 +219,17 @@ func (l *Link) connect(ctx context.Context, node place.NodeID, class Class) (*co
 	}
 	select {
 	case <-d.done:
-		return d.c, d.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	if d.err == nil && !d.c.alive() { // the caller's next try would get the same one from this dial
+		select {
+		case <-d.over:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return d.c, d.err
 }
 
 // dialMore starts a dial when the class has too few connections, unless one is under way or the peer failed
@@ -243,7 +252,7 @@ func (l *Link) dialMore(p *peer, node place.NodeID, class Class, served bool) (*
 	if err := p.rests(l.cfg.Now()); err != nil {
 		return nil, err
 	}
-	d := &dial{done: make(chan struct{})}
+	d := &dial{done: make(chan struct{}), over: make(chan struct{})}
 	p.dialing[class] = d
 	l.wg.Add(1)
 	go func() { // ends within dialTime, or serves the connection until it ends
@@ -271,6 +280,7 @@ func (l *Link) runDial(d *dial, node place.NodeID, class Class) {
 	}
 	l.mu.Unlock()
 	d.finish(c, err)
+	close(d.over)
 	if err != nil {
 		l.log.Debug("dial failed", "node", node, "class", class, "err", err)
 		return

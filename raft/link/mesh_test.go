@@ -272,6 +272,37 @@ func checkMarkDownFailsBlockedStreams(t *testing.T, r *ringTest) {
 	}
 }
 
+// A dial has its result before it ends. That connection may die in between.
+func TestADialDoesNotRepeatADeadConnection(t *testing.T) {
+	onBoth(t, func(t *testing.T, r *ringTest) {
+		ctx := testContext(t)
+		a, b := r.open(newNode(t), nil), r.open(newNode(t), nil)
+		node := b.Self().Node
+		b.Handle(KindSeal, echo)
+		dead, err := a.connect(ctx, node, ClassControl)
+		must(t, err)
+		set := func(d *dial) (was *dial) {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			was, a.peers[node].dialing[ClassControl] = a.peers[node].dialing[ClassControl], d
+			return was
+		}
+		if first := set(nil); first != nil {
+			<-first.over
+		}
+		a.MarkDown(node)
+		<-dead.q.Context().Done()
+		d := &dial{done: make(chan struct{}), over: make(chan struct{})}
+		d.finish(dead, nil)
+		set(d)
+		a.MarkUp(node)
+		time.AfterFunc(100*time.Millisecond, func() { set(nil); close(d.over) })
+		if _, err := roundTrip(ctx, a, node, ClassControl, KindSeal, "x"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestRemovedNodeIsCutAndRefused(t *testing.T) { onBoth(t, checkRemovedNodeIsCutAndRefused) }
 
 func checkRemovedNodeIsCutAndRefused(t *testing.T, r *ringTest) {
