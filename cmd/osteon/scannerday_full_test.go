@@ -469,7 +469,7 @@ func TestDCMTKSendsFewerImagesThanWereAnnounced(t *testing.T) {
 	}
 	s.awaitText("study show "+in.study, "5 of 6 announced", true)
 
-	s.says("qc incomplete list", in.study)
+	s.awaitText("qc incomplete list", in.study, true) // the ring learns it a second after the node
 	s.says("qc incomplete accept --all --reason lost", "Studies accepted: 1.")
 	s.awaitText("study show "+in.study, "incomplete", false)
 	s.perform(3, 4)
