@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // A Directory looks up registered AEs and tokens. Its functions must be quick and safe for
@@ -13,6 +14,8 @@ type Directory struct {
 	AE func(title string) (catalog.AE, bool)
 	// All returns every record in force, sorted by title.
 	All func() []catalog.AE
+	// Former returns the character sets of the removed AEs that had a title.
+	Former func(title string) []setting.FormerCharset
 	// View returns the keys that a study must match for a token to see it; with no keys, the token
 	// sees every study. known is false for a revoked token.
 	View func(token string) (keys []catalog.Key, known bool)
@@ -62,11 +65,19 @@ func (d Directory) Hospitals() map[string]bool {
 	return issuers
 }
 
-// Charset returns the character set that the sender of an instance is registered with, or "".
+// Charset returns the character set that the sender of an instance is or was registered with, or "".
 func (d Directory) Charset(in *catalog.Instance) string {
 	if in.CallingAE == "" {
 		return ""
 	}
-	ae, _ := d.Lookup(strings.TrimSuffix(in.CallingAE, catalog.AnnotationMark))
+	title := strings.TrimSuffix(in.CallingAE, catalog.AnnotationMark)
+	if d.Former != nil {
+		for _, former := range d.Former(title) {
+			if !in.ReceivedAt.After(former.Until) {
+				return former.Charset
+			}
+		}
+	}
+	ae, _ := d.Lookup(title)
 	return ae.CharacterSet
 }

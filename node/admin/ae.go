@@ -176,6 +176,11 @@ func (h *aeAPI) remove(c call) (none, error) {
 	if isBulk, _ := setting.BulkAEs.Key(title).Get(h.member.Catalog()); isBulk { // most have no mark
 		web = append(web, setting.BulkAEs.Key(title).Remove())
 	}
+	if known.CharacterSet != "" {
+		key := setting.FormerCharsets.Key(title)
+		former, _ := key.Get(h.member.Catalog()) // most titles have none
+		web = append(web, key.Put(append(former, setting.FormerCharset{Charset: known.CharacterSet, Until: h.now().UTC()})))
+	}
 	if err := h.member.Do(c.ctx, c.by, append(web, catalog.RemoveAE{Title: title})...); err != nil {
 		return none{}, fmt.Errorf("remove the AE: %w", err)
 	}

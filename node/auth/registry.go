@@ -19,6 +19,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/role"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Registry knows the AEs and HTTP tokens of the catalog and of this node's configuration. A catalog
@@ -54,6 +55,7 @@ type book struct {
 	bearers map[string]catalog.Bearer // by name
 	grants  map[string][]role.Grant   // of the tokens, by name
 	cas     trust
+	former  map[string][]setting.FormerCharset // by title
 }
 
 // knownAE is an AE ready to be compared with.
@@ -132,6 +134,13 @@ func (r *Registry) read() (*book, error) {
 	if err != nil {
 		return b, err
 	}
+	b.former = map[string][]setting.FormerCharset{}
+	for e, err := range setting.FormerCharsets.Each(context.Background(), r.catalog) {
+		if err != nil {
+			return b, err
+		}
+		b.former[e.ID], _ = e.Value() // one damaged value must not lock every caller out
+	}
 	cas, err := r.catalog.CAs(context.Background())
 	if err != nil {
 		return b, err
@@ -176,6 +185,11 @@ func (r *Registry) ae(title string) *knownAE {
 		known = b.aes[strings.ToUpper(title)]
 	}
 	return known
+}
+
+// FormerCharsets returns the character sets of the removed AEs that had a title.
+func (r *Registry) FormerCharsets(title string) []setting.FormerCharset {
+	return r.current().former[title]
 }
 
 // mayCallFrom reports whether an address is among those of the AE. A network that cannot be read lets nobody in.

@@ -1,0 +1,13 @@
+package setting
+
+import "time"
+
+// FormerCharsets holds the character sets of the AEs that were removed, by title, the oldest first.
+// Their objects still need them.
+var FormerCharsets = Family[[]FormerCharset]{"ae/charsets/", record[[]FormerCharset]()}
+
+// A FormerCharset applies to the objects that arrived before Until.
+type FormerCharset struct {
+	Charset string    `json:"charset"`
+	Until   time.Time `json:"until"`
+}
