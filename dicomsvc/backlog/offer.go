@@ -242,8 +242,6 @@ func (q *Queue) offer(ctx context.Context) error {
 			case errors.Is(err, ErrReadFailed):
 				unread = append(unread, err)
 				q.pending.postpone(v, q.cfg.Now().Add(readAgainAfter))
-			case errors.Is(err, errRivalFirst):
-				q.pending.postpone(v, q.cfg.Now().Add(copyOutAgain))
 			case err != nil:
 				return err
 			case item == nil:
@@ -450,10 +448,8 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 		item = read
 	}
 	l, err := q.catalog.Find(ctx, v)
-	mayTakeBack := err == nil && l.Rejected == 0 && item.ReceivedAt.After(l.Instance.ReceivedAt)
-	if mayTakeBack && l.Served {
-		mayTakeBack, err = q.hasRival(ctx, &item)
-	}
+	age := item.ReceivedAt.Sub(l.Instance.ReceivedAt)
+	mayTakeBack := l.Rejected == 0 && age > 0 && (!l.Served || item.CallingAE != "" && age <= catalog.ResendTrustedFor)
 	switch {
 	case status.IsNotFound(err):
 		deleted, err := q.catalog.DeletedAt(ctx, v)
@@ -492,23 +488,6 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 		return &item, nil
 	}
 	return nil, nil
-}
-
-// errRivalFirst puts off the repetition of a version until the catalog has the one that came between.
-var errRivalFirst = errors.New("another version of the instance waits")
-
-// hasRival reports whether the catalog has another version of an instance. Errors: errRivalFirst.
-func (q *Queue) hasRival(ctx context.Context, item *catalog.AddItem) (bool, error) {
-	versions, err := q.catalog.Quality().Locate(ctx, item.SOPInstanceUID)
-	if status.IsNotFound(err) {
-		return false, nil
-	}
-	for _, v := range q.pending.versionsOf(item.SOPInstanceUID) {
-		if err == nil && !slices.ContainsFunc(versions, func(l catalog.Located) bool { return l.Instance.Version == v }) {
-			return false, errRivalFirst
-		}
-	}
-	return len(versions) > 1, err
 }
 
 // releaseSealed releases the journal record of a version that the catalog has sealed.

@@ -135,18 +135,6 @@ func (s *pendingSet) add(item catalog.AddItem, due time.Time) (prior []catalog.V
 	return prior
 }
 
-// versionsOf returns the versions in memory that are on their way under a SOP Instance UID.
-func (s *pendingSet) versionsOf(uid string) (versions []catalog.VersionID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for e := s.firstOf(uid); e != nil; e = e.sameUID {
-		if e.isComing() && e.item.SOPInstanceUID == uid {
-			versions = append(versions, e.version)
-		}
-	}
-	return versions
-}
-
 // keep puts an item into memory; mu is held.
 func (s *pendingSet) keep(e catalog.Queued) {
 	entry, known := s.entries[e.Item.Version]

@@ -18,7 +18,7 @@ import (
 // tells an undo that they belong together.
 type mover struct{ *Service }
 
-const sharedIDBytes = 14
+const sharedIDBytes = catalog.SharedIDBytes
 
 // addAlike finds the other studies of a Decision with Alike.
 func (m mover) addAlike(ctx context.Context, who catalog.Principal, d *Decision) error {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -44,9 +43,7 @@ func lineagesOf(ctx context.Context, r *catalog.Reader, study string) (list []li
 		if !c.IsAutomatic() || c.Study != study || c.Kind >= catalog.MoveSeries {
 			continue
 		}
-		if i := slices.IndexFunc(list, func(l lineage) bool {
-			return bytes.HasPrefix(c.ID[:], l.first.ID[:sharedIDBytes]) && c.Kind == l.first.Kind && c.Series == l.first.Series
-		}); i >= 0 {
+		if i := slices.IndexFunc(list, func(l lineage) bool { return l.first.IsRenewedBy(c) }); i >= 0 {
 			if !list[i].last.Undone() {
 				list[i].left = append(list[i].left, list[i].last)
 			}
@@ -107,9 +104,6 @@ func (r *reading) derive(ctx context.Context, commands []catalog.Command) error 
 		}
 		kind := l.first.Kind.String() + l.first.Series
 		if was == nil && now == nil || was != nil && now != nil && setsTheSame(was, now) && !renewed[kind] {
-			continue
-		}
-		if now != nil && now.Kind == catalog.MoveStudy && isMerged(claim) {
 			continue
 		}
 		if err = r.replace(ctx, l, now); errors.Is(err, errChanged) || err != nil && !refusesOne(err) && !status.IsNotFound(err) {
@@ -179,7 +173,8 @@ func (r *reading) resentNow(ctx context.Context, made *catalog.CorrectionRecord,
 	return nil, err
 }
 
-// undecided returns c without the attributes that a person has set. c may be nil.
+// undecided returns c without the attributes that a person has set. c may be nil. Its edits for single
+// objects stay, because the catalog applies those of people last.
 func (r *reading) undecided(ctx context.Context, c *catalog.Correction) (*catalog.Correction, error) {
 	if c == nil || c.Kind == catalog.MoveStudy {
 		return c, nil
@@ -193,70 +188,11 @@ func (r *reading) undecided(ctx context.Context, c *catalog.Correction) (*catalo
 		err = cmp.Or(err, failed)
 		return isDecided && el.Tag != dicom.SpecificCharacterSet && el.Tag != dicom.EditsTag
 	})
-	if set.Get(dicom.EditsTag) != nil && err == nil {
-		var edits []dicom.Edit
-		if edits, err = r.spareEdited(ctx, c); len(dicom.EditsElement(edits).Value) > sparedEditBytesMax {
-			edits = slices.DeleteFunc(edits, func(e dicom.Edit) bool { return e.Instance != "" })
-		}
-		set.Set(dicom.EditsElement(edits))
-	}
 	rest := *c
 	if err == nil {
 		rest.Attributes, err = set.Encode(nil, dicom.ExplicitVRLittleEndian)
 	}
 	return &rest, err
-}
-
-// spareEdited returns a rule's edits for the objects of a series, without those that would replace a person's
-// edit. It does not copy the person's edits, because a copy would outlive their undo.
-func (r *reading) spareEdited(ctx context.Context, c *catalog.Correction) (left []dicom.Edit, _ error) {
-	type place struct {
-		tag      dicom.Tag
-		instance string
-	}
-	edited, contested := map[place]bool{}, map[dicom.Tag]bool{}
-	all, err := catalog.CorrectionsNaming(ctx, r.catalog.Reader, catalog.PatientKey{}, r.study)
-	for _, made := range all {
-		if made.Kind == catalog.CorrectSeries && made.Series == c.Series && !made.Undone() && !made.IsAutomatic() {
-			edits, failed := editsOf(&made.Correction)
-			err = cmp.Or(err, failed)
-			for _, e := range edits {
-				tag, _ := e.Tags()
-				edited[place{tag, e.Instance}], contested[tag] = true, true
-			}
-		}
-	}
-	edits, failed := editsOf(c)
-	for _, e := range edits {
-		switch tag, _ := e.Tags(); {
-		case edited[place{tag, ""}], edited[place{tag, e.Instance}]:
-		case !contested[tag], e.Instance != "":
-			left = append(left, e)
-		default:
-			for in, err := range r.catalog.Served(ctx, r.study, c.Series) {
-				if err != nil {
-					return nil, err
-				} else if e.Instance = in.SOPInstanceUID; !edited[place{tag, e.Instance}] {
-					left = append(left, e)
-				}
-			}
-		}
-	}
-	return left, cmp.Or(err, failed)
-}
-
-// editsOf returns the edits that a correction has for any objects.
-func editsOf(c *catalog.Correction) (edits []dicom.Edit, _ error) {
-	set, err := dicom.Decode(c.Attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
-	if err != nil || set.Get(dicom.EditsTag) == nil {
-		return nil, err
-	}
-	for lines := json.NewDecoder(bytes.NewReader(set.Get(dicom.EditsTag).Value)); err == nil && lines.More(); {
-		var e dicom.Edit
-		err = lines.Decode(&e)
-		edits = append(edits, e)
-	}
-	return edits, err
 }
 
 // moveTo returns a move to a patient, who gets a description.
@@ -309,20 +245,14 @@ func (r *reading) replace(ctx context.Context, l lineage, now *catalog.Correctio
 	return r.replace(ctx, l, nil)
 }
 
-// requireUnchanged returns errChanged if a lineage has changed, or if its move must no longer be renewed.
+// requireUnchanged returns errChanged if a lineage has changed.
 func (r *reading) requireUnchanged(ctx context.Context, l lineage) error {
-	list, err1 := lineagesOf(ctx, r.catalog.Reader, r.study)
-	claim, err2 := r.catalog.Claim(ctx, r.study)
-	isSame := slices.ContainsFunc(list, func(now lineage) bool { return now.last.ID == l.last.ID && now.last.Undone() == l.last.Undone() })
-	if err := cmp.Or(err1, err2); err != nil || isSame && (l.last.Kind != catalog.MoveStudy || !claim.Moved() && !isMerged(claim)) {
+	list, err := lineagesOf(ctx, r.catalog.Reader, r.study)
+	if err != nil || slices.ContainsFunc(list, func(now lineage) bool { return now.last.ID == l.last.ID && now.last.Undone() == l.last.Undone() }) {
 		return err
 	}
 	return errChanged
 }
-
-// isMerged reports whether a merge has followed the last move of a study. A new move would have to name the
-// survivor, and an unmerge would leave the study there.
-func isMerged(c catalog.Claim) bool { return c.Named != c.Patient }
 
 // propose proposes a command about an automatic correction, and records that in the audit log.
 func (r *reading) propose(ctx context.Context, about *catalog.CorrectionRecord, command catalog.Command) (err error) {

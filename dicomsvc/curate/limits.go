@@ -1,6 +1,10 @@
 package curate
 
-import "time"
+import (
+	"time"
+
+	"osteon/raft/catalog"
+)
 
 const (
 	// retentionTick is how often the leader looks for studies whose retention is over; it hides and deletes retentionAtOnce then, so that a
@@ -50,9 +54,9 @@ const (
 	decidedAtOnce = 256
 	// differingValuesMax is how many pairs of values a resend shows for one attribute.
 	differingValuesMax = 4
-	// A device may correct a study for trustedFor, which spans a weekend. Its resend counts
-	// as complete after a resendTick without a further version.
-	trustedFor = 3 * 24 * time.Hour
+	// A device may correct a study for trustedFor. Its resend counts as complete after a
+	// resendTick without a further version.
+	trustedFor = catalog.ResendTrustedFor
 	resendTick = 3 * time.Second
 )
 
@@ -64,12 +68,7 @@ const (
 	describeRetry   = time.Minute
 	// describePatience is how long a person's decision waits for the new values.
 	describePatience = 5 * time.Second
-	// sparedEditBytesMax keeps a rule's edits for single objects within the 32 KiB of a correction.
-	sparedEditBytesMax = 24 << 10
 )
-
-// idleReadsMax bounds the headers that are read to see whether an undo would change nothing.
-const idleReadsMax = 200
 
 // movesSoughtAtOnce bounds the corrections that one call of mayHaveMoves reads.
 const movesSoughtAtOnce = 1000

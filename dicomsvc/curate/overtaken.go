@@ -3,7 +3,6 @@ package curate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -43,12 +42,8 @@ func whyIdle(ctx context.Context, s *Service, r *catalog.CorrectionRecord, undon
 	case by != nil:
 		return fmt.Sprintf("the later correction %d (%s, %s) has replaced it; undo that one first", by.Number, by.Kind, by.At.In(time.UTC).Format(minute)), nil
 	}
-	// An unreadable header may have other values, so it leaves the undo to the person. So does an unread one.
-	reads := 0
+	// An unreadable header may have other values, so it leaves the undo to the person.
 	if repeats, _ := catalog.OnlyRepeats(ctx, s.catalog.Reader, r, undone, func(l catalog.Located) (catalog.CompleteStudy, error) {
-		if reads++; reads > idleReadsMax {
-			return catalog.CompleteStudy{}, errors.New("the correction has too many objects to compare")
-		}
 		return readingOf(s, l.Instance.StudyInstanceUID).values(ctx, l)
 	}); repeats {
 		return "the values that it sets were there before it; to change them, make a new correction", nil

@@ -63,20 +63,23 @@ func ApplyRuled(ctx context.Context, s *Service, r Ruled) (err error) {
 
 // requireSamePerson refuses to move a study to an ID unless all who have that ID are the study's person.
 // A study that changes its ID gets the name under which the archive knows that person.
-func (m mover) requireSamePerson(ctx context.Context, d *Decision) (err error) {
+func (m mover) requireSamePerson(ctx context.Context, d *Decision) error {
 	if catalog.PlaceholderID(d.To.ID) {
 		return fmt.Errorf("%w: the study would have no Patient ID, or a placeholder; give it its patient with osteon study move", status.ErrConflict)
 	}
-	if d.To, err = m.catalog.Survivor(ctx, d.To); err != nil {
+	to, err := m.catalog.Survivor(ctx, d.To)
+	if err != nil {
+		return err
+	} else if !m.catalog.Reached(catalog.EditionRedescribe) { // an older catalog refuses a merged patient
+		d.To = to
+	}
+	if err := m.screenPatients(ctx, &catalog.Correction{To: to}); err != nil {
 		return err
 	}
-	if err := m.screenPatients(ctx, &catalog.Correction{To: d.To}); err != nil {
-		return err
-	}
-	claims, err := m.catalog.Claims(ctx, d.To)
+	claims, err := m.catalog.Claims(ctx, to)
 	var known catalog.Traits
 	if err == nil && m.cfg.Identities != nil {
-		known, err = m.cfg.Identities.Traits(ctx, d.To)
+		known, err = m.cfg.Identities.Traits(ctx, to)
 	}
 	if err != nil {
 		return err

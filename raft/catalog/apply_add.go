@@ -331,6 +331,8 @@ func (s *state) raiseFurther(it *AddItem, served *Instance) {
 	item := QCItem{Kind: QCDigest, Served: served.Version}
 	if served.StudyInstanceUID != it.StudyInstanceUID || served.SeriesInstanceUID != it.SeriesInstanceUID {
 		item.Kind, item.ServedStudy = QCPlace, served.StudyInstanceUID
+	} else {
+		item.IsTakenBack = s.repeatedAt(served.Version).After(it.ReceivedAt)
 	}
 	s.raise(item, it)
 }

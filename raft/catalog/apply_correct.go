@@ -124,20 +124,26 @@ func (s *state) enforce(r *CorrectionRecord) (refusal Result, err error) {
 	return Result{}, nil
 }
 
-// full refuses a target that has as many corrections as it may.
-func (s *state) full(target []byte) (Result, error) {
-	list, err := s.rulings().of(target)
-	if err != nil {
+// full refuses r if its target has as many corrections as it may. An automatic correction that r is
+// about to replace does not count.
+func (s *state) full(target []byte, r *CorrectionRecord) (Result, error) {
+	list, err1 := s.rulings().of(target)
+	mayReplace, err2 := s.followsObjects(r)
+	if err := firstError(err1, err2); err != nil {
 		return Result{}, s.fault(err)
 	}
-	if len(list) >= maxCorrections {
+	count := len(list)
+	if mayReplace && slices.ContainsFunc(list, func(old *CorrectionRecord) bool { return old.IsRenewedBy(r) }) {
+		count--
+	}
+	if count >= maxCorrections {
 		return refuse(CodeInvalid, "the limit of 64 active corrections is reached; undo some with osteon qc undo"), nil
 	}
 	return Result{}, nil
 }
 
 func (s *state) checkPatients(r *CorrectionRecord) (Result, error) {
-	if refusal, err := s.full(appendPatientTarget(nil, r.Patient)); err != nil || refusal.Code != CodeOK {
+	if refusal, err := s.full(appendPatientTarget(nil, r.Patient), r); err != nil || refusal.Code != CodeOK {
 		return refusal, err
 	}
 	row, err := s.patient(r.Patient)
@@ -180,8 +186,13 @@ func (s *state) checkStudy(r *CorrectionRecord) (Result, error) {
 	if study == nil || study.instances == 0 {
 		return refuse(CodeUnknown, "no such study, or it was moved into another one"), nil
 	}
-	if refusal, err := s.full(appendStudyTarget(nil, r.Study)); err != nil || refusal.Code != CodeOK || r.Kind == CorrectStudy {
+	if refusal, err := s.full(appendStudyTarget(nil, r.Study), r); err != nil || refusal.Code != CodeOK || r.Kind == CorrectStudy {
 		return refusal, err
+	}
+	if follows, err := s.followsObjects(r); err != nil {
+		return Result{}, err
+	} else if follows {
+		return s.checkAutomaticMove(study, r)
 	}
 	return s.checkLiving(r.To, "the other patient")
 }

@@ -351,6 +351,7 @@ func (s *state) forgetVersion(in *Instance) error {
 	for _, kind := range []QCKind{QCDigest, QCPlace, QCPatient, QCErased} {
 		s.delete(keyQC(kind, in.Version))
 	}
+	s.delete(keyRepeated(in.Version))
 	at := s.now
 	if in.ReceivedAt.After(at) {
 		at = in.ReceivedAt

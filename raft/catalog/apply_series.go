@@ -41,7 +41,7 @@ func (s *state) checkSeries(r *CorrectionRecord) (Result, error) {
 	if r.stored == "" {
 		return refuse(CodeUnknown, "no such study or series, or it was moved into another study"), nil
 	}
-	if refusal, err := s.full(r.target()); err != nil || refusal.Code != CodeOK || r.Kind == CorrectSeries {
+	if refusal, err := s.full(r.target(), r); err != nil || refusal.Code != CodeOK || r.Kind == CorrectSeries {
 		return refusal, err
 	}
 	list, err := s.rulings().of(r.target())
@@ -499,7 +499,7 @@ func (s *state) countModality(study *studyRow, modality string, n int) {
 // seriesEdits returns what was corrected of a series.
 func (c rulings) seriesEdits(name seriesName) (edits []byte, err error) {
 	list, err := c.of(appendSeriesTarget(nil, name))
-	for _, r := range list {
+	for _, r := range underPeople(list) {
 		if r.Kind == CorrectSeries {
 			edits = withEdits(edits, r.Attributes)
 		}

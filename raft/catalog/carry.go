@@ -73,7 +73,7 @@ func (s *state) carry(c CarryCorrection) (Result, error) {
 	if there, err := s.corrects(&r); there || err != nil {
 		return refuse(CodeRaced, "what it corrects is here already"), err
 	}
-	if refusal, err := s.full(r.target()); err != nil || refusal.Code != CodeOK {
+	if refusal, err := s.full(r.target(), &r); err != nil || refusal.Code != CodeOK {
 		return refusal, err
 	}
 	n, err := s.count(metaCorrections)

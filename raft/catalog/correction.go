@@ -417,7 +417,9 @@ func (c rulings) file(id *identity, moves []*CorrectionRecord) error {
 		if r == nil {
 			break
 		}
-		after = r.Number
+		if after = r.Number; len(moves) > 0 && r == moves[len(moves)-1] { // an automatic move may name a merged patient
+			after, moves = 0, nil
+		}
 		id.note(r)
 		id.giveTo(r)
 	}

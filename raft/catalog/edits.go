@@ -1,7 +1,10 @@
 package catalog
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -68,6 +71,47 @@ const (
 // so the checks of identity treat the study as if it had come that way. Edition 7 brought both kinds.
 func (r *CorrectionRecord) IsAutomatic() bool {
 	return r.By.Kind == PrincipalSystem && (strings.HasPrefix(r.Why, RuleReason) || strings.HasPrefix(r.Why, ResendReason))
+}
+
+// SharedIDBytes is how many bytes begin the IDs of corrections that belong together. The rest counts them.
+const SharedIDBytes = 14
+
+// IsRenewedBy reports whether next takes the place of an automatic correction.
+func (r *CorrectionRecord) IsRenewedBy(next *CorrectionRecord) bool {
+	return bytes.HasPrefix(next.ID[:], r.ID[:SharedIDBytes]) && next.Kind == r.Kind && next.Series == r.Series
+}
+
+// followsObjects reports whether r is automatic, and the edition lets such corrections follow the shown objects.
+func (s *state) followsObjects(r *CorrectionRecord) (bool, error) {
+	if !r.IsAutomatic() {
+		return false, nil
+	}
+	return s.reached(EditionRedescribe)
+}
+
+// checkAutomaticMove refuses to take a study from the patient to whom a person has given it. The move may
+// name a patient who was merged, as the study's objects may. The study then returns with an unmerge.
+func (s *state) checkAutomaticMove(study *studyRow, r *CorrectionRecord) (Result, error) {
+	claim, err1 := s.rulings().claim(study)
+	to, err2 := s.rulings().living(r.To)
+	if err := firstError(err1, err2); err != nil {
+		return Result{}, s.fault(err)
+	}
+	if claim.Moved() && to != claim.Patient {
+		return refuse(CodeRaced, "a person has given the study to another patient"), nil
+	}
+	return Result{}, nil
+}
+
+// underPeople puts the automatic corrections of a series first if a rule has renewed one. The edits of
+// people then stay on top of it.
+func underPeople(list []*CorrectionRecord) []*CorrectionRecord {
+	if slices.ContainsFunc(list, func(r *CorrectionRecord) bool {
+		return r.IsAutomatic() && strings.HasPrefix(r.Why, RuleReason) && binary.BigEndian.Uint16(r.ID[SharedIDBytes:]) > 0
+	}) {
+		slices.SortStableFunc(list, func(a, b *CorrectionRecord) int { return cmp.Compare(bit(b.IsAutomatic()), bit(a.IsAutomatic())) })
+	}
+	return list
 }
 
 // ruledSet returns the attributes that rules for devices have given to a study, or to one of its series.

@@ -9,6 +9,14 @@ import (
 	"time"
 )
 
+// ResendTrustedFor is how long a device may correct its own study. It spans a weekend.
+const ResendTrustedFor = 3 * 24 * time.Hour
+
+// tableRepeated has the last time at which a version arrived again, by version. It needs edition 8.
+const tableRepeated table = 0x1a
+
+func keyRepeated(v VersionID) []byte { return append(keyOf(tableRepeated), v[:]...) }
+
 // IsResend reports whether a question is about a further version of a served instance.
 func (k QCKind) IsResend() bool { return k == QCDigest || k == QCPlace }
 
@@ -176,8 +184,11 @@ func (s *state) askAgain(it *AddItem, known time.Time) error {
 // markTakenBack marks the questions about the versions that a repeated version has followed. Their
 // sender has changed its mind, so only a person may serve them. The repeated version loses its mark.
 func (s *state) markTakenBack(it *AddItem) error {
-	if able, err := s.reached(8); !able || err != nil {
+	if able, err := s.reached(EditionRedescribe); !able || err != nil {
 		return err
+	}
+	if it.ReceivedAt.After(s.repeatedAt(it.Version)) {
+		s.set(keyRepeated(it.Version), appendTime([]byte{rowVersion}, it.ReceivedAt))
 	}
 	known, err := s.versionsOf(it.SOPInstanceUID)
 	if err != nil {
@@ -212,6 +223,17 @@ func (s *state) markTakenBack(it *AddItem) error {
 		}
 	}
 	return nil
+}
+
+// repeatedAt returns when a version last arrived again, or the zero time. A version that came before that
+// can still be on its way from a site that was cut off.
+func (s *state) repeatedAt(v VersionID) (at time.Time) {
+	if row, _ := s.get(keyRepeated(v)); row != nil { // the state keeps the error
+		d := &decoder{b: row}
+		d.version(rowVersion)
+		at = d.time()
+	}
+	return at
 }
 
 // announceServed lets a study become stable again, so that subscribers get the version served now.
