@@ -63,7 +63,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 		},
 
 		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: n.registry.Policy(),
-		Directory: access.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
+		Directory: access.Directory{AE: n.registry.AE, All: n.registry.AEs, Former: n.registry.FormerCharsets, View: n.registry.View},
 		Seal: seal.Policy{
 			Quiet: time.Duration(n.cfg.Seal.Quiet), Old: time.Duration(n.cfg.Seal.Old), Bytes: n.cfg.Seal.Bytes,
 			Anew: time.Duration(n.cfg.Seal.Anew),
@@ -199,6 +199,7 @@ func answerFromArchive(m *member.Member, a *dicomsvc.Archive) {
 			return nil, err
 		}
 		_, sight.Led = m.Ring().Leader()
+		sight.Sites = m.Gatherer().Sites()
 		return json.Marshal(sight)
 	})
 	m.Handle(member.CallKnows, func(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {

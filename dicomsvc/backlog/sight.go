@@ -33,6 +33,8 @@ type Sight struct {
 	IsCut   bool              `json:"cut,omitempty"`
 	// Led is set by the node if it has a leader.
 	Led bool `json:"led"`
+	// Sites has the site of each node that takes stores, because the asker may have missed a join.
+	Sites map[place.NodeID]place.SiteID `json:"sites,omitempty"`
 }
 
 // Sight returns at once what this node knows of a study and asker may not. The asker has

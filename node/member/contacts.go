@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -131,7 +132,11 @@ func (c *contacts) endedAtSitesOf(unheard []place.Node, members []catalog.Node) 
 	c.mu.Unlock()
 	sites := map[place.SiteID]cluster.Contact{}
 	for _, n := range unheard {
-		one, site := known[n.ID], sites[n.Site]
+		one, isKnown := known[n.ID]
+		if !isKnown && len(known) > 0 { // it has joined since this node lost its contacts
+			one.last = slices.MinFunc(slices.Collect(maps.Values(known)), func(a, b contact) int { return a.last.Compare(b.last) }).last
+		}
+		site := sites[n.Site]
 		if _, has := sites[n.Site]; !has || one.last.Before(site.Earliest) {
 			site.Earliest = one.last
 		}

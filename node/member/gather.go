@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
+	"osteon/node/gossip"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
@@ -29,6 +31,7 @@ type Gatherer struct {
 	m        *Member
 	silent   silences
 	contacts contacts
+	gossip   atomic.Pointer[gossip.Gossip] // nil until it runs
 }
 
 // Gather waits until the local catalog has every instance of a study that a live node had

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 const (
@@ -34,13 +35,13 @@ const (
 // says at which index. Otherwise the nodes say what they hold, second copies included. Every image
 // has two holders, so one node need not answer that.
 func (g *Gatherer) Hear(ctx context.Context, study string, isRecent bool, lacks func(backlog.Sight) bool) cluster.Hearing {
-	others := g.others()
+	holders := g.holders()
 	isDown := func(n place.Node) bool { return !n.Live }
 	// Nobody hands in a whole backlog for a read, so only the second round finds its studies.
-	if !slices.ContainsFunc(others, isDown) && g.hearAll(ctx, study) && study != "" {
+	if !slices.ContainsFunc(holders.nodes, isDown) && g.hearAll(ctx, study) && study != "" && len(g.m.topo.Nodes()) == len(holders.listed) {
 		return cluster.Hearing{}
 	}
-	sights := g.askSights(ctx, study, isRecent, others)
+	sights := g.askSights(ctx, study, isRecent, holders)
 	var h cluster.Hearing
 	h.Lacks, h.Trails = g.awaitSights(ctx, sights, lacks)
 	for _, sight := range sights {
@@ -50,15 +51,49 @@ func (g *Gatherer) Hear(ctx context.Context, study string, isRecent bool, lacks 
 		maps.Copy(h.Waiting, sight.Studies)
 		h.Lacks = h.Lacks || sight.IsCut
 	}
-	if unheard := without(others, sights); g.mayHideImages(unheard) {
+	if unheard := holders.without(sights); g.mayHideImages(unheard) {
 		h.Unheard = g.contacts.endedAtSitesOf(unheard, g.m.topo.Nodes())
 		h.IsSlow = slices.ContainsFunc(unheard, func(n place.Node) bool { return n.Live })
 	}
 	return h
 }
 
-func without(nodes []place.Node, sights map[place.NodeID]backlog.Sight) []place.Node {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n place.Node) bool { _, isHeard := sights[n.ID]; return isHeard })
+// holders are the other nodes that may hold images which the catalog does not list yet. A node that
+// has joined while this one was behind cannot be asked, so it counts as down.
+type holders struct {
+	listed []catalog.Node // all that the local catalog knows
+	nodes  []place.Node
+}
+
+func (g *Gatherer) holders() *holders {
+	h := &holders{listed: g.m.topo.Nodes(), nodes: g.others()}
+	if from := g.gossip.Load(); from != nil {
+		for _, m := range from.Members() {
+			if m.Alive || m.Applied > g.m.cat.Applied() {
+				h.learn(m.Node, m.Site)
+			}
+		}
+	}
+	return h
+}
+
+func (h *holders) learn(id place.NodeID, site place.SiteID) {
+	if !slices.ContainsFunc(h.listed, func(n catalog.Node) bool { return n.ID == id }) && !slices.ContainsFunc(h.nodes, func(n place.Node) bool { return n.ID == id }) {
+		h.nodes = append(h.nodes, place.Node{ID: id, Site: site})
+	}
+}
+
+func (h *holders) without(sights map[place.NodeID]backlog.Sight) []place.Node {
+	return slices.DeleteFunc(slices.Clone(h.nodes), func(n place.Node) bool { _, isHeard := sights[n.ID]; return isHeard })
+}
+
+// Sites returns the site of each other node that takes stores, for a Sight.
+func (g *Gatherer) Sites() map[place.NodeID]place.SiteID {
+	sites := map[place.NodeID]place.SiteID{}
+	for _, n := range g.holders().nodes {
+		sites[n.ID] = n.Site
+	}
+	return sites
 }
 
 // mayHideImages reports whether some nodes may be the only holders of an image. This node's own
@@ -75,7 +110,7 @@ func (g *Gatherer) hearAll(ctx context.Context, study string) bool {
 }
 
 // askSights returns what the nodes know of a study. It stops waiting once enough have answered.
-func (g *Gatherer) askSights(ctx context.Context, study string, isRecent bool, others []place.Node) map[place.NodeID]backlog.Sight {
+func (g *Gatherer) askSights(ctx context.Context, study string, isRecent bool, others *holders) map[place.NodeID]backlog.Sight {
 	patience := sightMax
 	if isRecent {
 		patience = lackingMax
@@ -83,7 +118,7 @@ func (g *Gatherer) askSights(ctx context.Context, study string, isRecent bool, o
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	sights := map[place.NodeID]backlog.Sight{}
-	if !g.mayHideImages(others) {
+	if !g.mayHideImages(others.nodes) {
 		return sights
 	}
 	question := Request{Sight: cmp.Or(study, backlog.AllStudies), SightAfter: g.m.cat.Applied()}
@@ -92,7 +127,12 @@ func (g *Gatherer) askSights(ctx context.Context, study string, isRecent bool, o
 		if json.Unmarshal(answer, &sight) == nil {
 			sights[from] = sight
 		}
-		if !g.mayHideImages(without(others, sights)) {
+		for id, site := range sight.Sites {
+			if id != g.m.id.Node {
+				others.learn(id, site)
+			}
+		}
+		if !g.mayHideImages(others.without(sights)) {
 			cancel()
 		}
 	})

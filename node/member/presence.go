@@ -51,6 +51,7 @@ func (p *Presence) Start() error {
 		return fmt.Errorf("open gossip: %w", err)
 	}
 	p.gossip = g
+	p.m.Gatherer().gossip.Store(g)
 	p.m.topo.observe(p.believedAlive, p.freeBytesOf, p.freeBytesOn)
 	p.m.topo.guard(p.m.link.DropPeer, p.m.votes.spares)
 	return nil

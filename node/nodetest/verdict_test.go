@@ -108,12 +108,14 @@ func TestACutLinePutsOnlyTheOpenStudiesInDoubt(t *testing.T) {
 		check("after a restart, an hour later")
 
 		s.ring.Net.Heal()
+		// The line can heal between two reads, so a retrieval follows each verdict of a worker.
 		s.ring.Await("the study is whole", func() bool {
-			count, v := s.judged("b1", open)
-			if count != 6 && !v.InDoubt {
-				t.Fatalf("while the line heals: %d of 6 images, %+v", count, v)
+			ofWorker := sure(s.node("b1").Node().Archive().Queries().Judge(s.Context(), open))
+			count, err := s.listed("b1", open)
+			if count != 6 && (err == nil || !ofWorker.InDoubt) {
+				t.Fatalf("while the line heals: %d of 6 images, error %v, and a worker gets %+v", count, err, ofWorker)
 			}
-			return v.IsPlain()
+			return err == nil && ofWorker.IsPlain()
 		})
 	})
 }
@@ -218,6 +220,54 @@ func TestANodeOfAnIslandKnowsThatItLacksWhatItsNeighboursHold(t *testing.T) {
 		}
 		if parts != 1 {
 			t.Errorf("%d nodes lack the image, want the one that does not hold it", parts)
+		}
+	})
+}
+
+func TestAnImageThatIsRepeatedAcrossACutTakesItsCorrectionBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 2, 1<<30)
+		first := s.store("a1", false)
+		time.Sleep(5 * time.Second)
+		s.ring.Net.Split("c1", "c2")
+		time.Sleep(20 * time.Second)
+		s.put("c1", s.again(first))
+		time.Sleep(time.Second)
+		s.put("a1", first)
+		time.Sleep(10 * time.Second)
+		s.ring.Net.Heal()
+		var asked []catalog.QCItem
+		s.ring.Await("the ring has the correction", func() bool {
+			asked = sure(catalog.Resends(t.Context(), s.node("a1").Node().Catalog(), first.study))
+			return len(asked) > 0
+		})
+		if !asked[0].IsTakenBack {
+			t.Errorf("the ring may serve the correction by itself: %+v", asked)
+		}
+	})
+}
+
+// The image lies at a1 and at a node that b1's catalog does not list.
+func TestANodeThatHasMissedAJoinCountsTheNewNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := priorsRing(t, 1, 1<<30)
+		const study = "2.25.81"
+		s.grow("b1", study, 2)
+		time.Sleep(10 * time.Second)
+		s.node("b1").Kill()
+		s.ring.Join("b2", "b")
+		time.Sleep(10 * time.Second)
+		s.node("c1").Stop()
+		time.Sleep(10 * time.Second)
+		s.grow("b2", study, 1)
+		s.ring.Net.Split("b1", "c1")
+		s.node("b1").Start()
+		s.node("c1").Start()
+		for range 20 { // until the two have a leader, and b1 has caught up
+			time.Sleep(50 * time.Millisecond)
+			s.wantNoSilentPart(t, "beside the cut", "b1", study, 3)
 		}
 	})
 }

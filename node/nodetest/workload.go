@@ -291,18 +291,18 @@ func (w *Workload) findAtHolder(at *Node, generation int, o *object) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	found := 0
+	var failure error
 	for _, err := range verdict.Aside(n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}})) {
-		if err != nil {
-			found = -1
+		if failure = err; err != nil {
 			break
 		}
 		found++
 	}
-	if _, now := at.Current(); now != generation {
+	if running, now := at.Current(); running == nil || now != generation { // a node whose disk fails stops itself
 		return
 	}
-	if found != 1 {
-		w.fault("%s was acknowledged at %s, which then finds %d instances of it", o, at.Name, found)
+	if found != 1 || failure != nil {
+		w.fault("%s was acknowledged at %s, which then finds %d instances of it, with the error %v", o, at.Name, found, failure)
 	}
 }
 
