@@ -42,7 +42,8 @@ type referrerSearch struct {
 }
 
 // findReferrers notes in e the series that refer to the images of a move. It searches the study that
-// the images leave, and the other studies of its patient. Its warnings name only those that who may curate.
+// the images leave, and the other studies of its patient under all linked IDs. Its warnings name only
+// those that who may curate.
 func findReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d *Decision, e *CorrectionEffect) error {
 	if d.Kind != catalog.MoveSeries && d.Kind != catalog.MoveStudy || e.Studies == 0 {
 		return nil
@@ -50,7 +51,11 @@ func findReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d *D
 	moved := map[string]finding{}
 	r := &referrerSearch{cfg: cfg, judgeImage: func(_ context.Context, _ *retrieve.Instance, uid string) finding { return moved[uid] }}
 	patient := catalog.PatientKey{ID: e.Patient.ID, Issuer: e.Patient.Issuer}
-	candidates, err := r.candidates(ctx, d, patient)
+	person, err := r.idsOf(ctx, patient)
+	if err != nil {
+		return err
+	}
+	candidates, err := r.candidates(ctx, d, person)
 	if len(candidates) == 0 || err != nil {
 		return err
 	}
@@ -65,7 +70,7 @@ func findReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d *D
 			return err
 		}
 	}
-	staysTheirs := patient.ID != "" && e.To != nil && patient == catalog.PatientKey{ID: e.To.ID, Issuer: e.To.Issuer}
+	staysTheirs := e.To != nil && slices.Contains(person, catalog.PatientKey{ID: e.To.ID, Issuer: e.To.Issuer})
 	reach := cfg.Finder.Reach(who, access.Curate)
 	reading, cancel := context.WithTimeout(ctx, referrersTimeout)
 	defer cancel()
@@ -101,13 +106,24 @@ func askAboutReferrers(ctx context.Context, cfg *Config, e CorrectionEffect) err
 	return nil
 }
 
-// candidates returns the series that stay with the patient, first those of the study that is left.
-func (r *referrerSearch) candidates(ctx context.Context, move *Decision, patient catalog.PatientKey) (list []referrer, err error) {
+// idsOf returns a patient and those who are linked to it. Studies without an ID belong to different people.
+func (r *referrerSearch) idsOf(ctx context.Context, patient catalog.PatientKey) ([]catalog.PatientKey, error) {
+	switch {
+	case patient.ID == "":
+		return nil, nil
+	case r.cfg.Identities == nil:
+		return []catalog.PatientKey{patient}, nil
+	}
+	return r.cfg.Identities.Linked(ctx, patient)
+}
+
+// candidates returns the series that stay with the person, first those of the study that is left.
+func (r *referrerSearch) candidates(ctx context.Context, move *Decision, person []catalog.PatientKey) (list []referrer, err error) {
 	var studies []string
 	if move.Series != "" { // a whole study takes its own series along
 		studies = []string{move.Study}
 	}
-	if patient.ID != "" { // studies without an ID belong to different people
+	for _, patient := range person {
 		all, err := r.cfg.Catalog.PatientStudies(ctx, patient)
 		if err != nil {
 			return nil, err
@@ -219,7 +235,8 @@ type Referrers struct{ Service *Service }
 // the study of the referring series.
 func (rs Referrers) search(hasMoves bool) *referrerSearch {
 	cfg := &rs.Service.cfg
-	return &referrerSearch{cfg: cfg, judgeImage: func(ctx context.Context, from *retrieve.Instance, uid string) finding {
+	r := &referrerSearch{cfg: cfg}
+	r.judgeImage = func(ctx context.Context, from *retrieve.Instance, uid string) finding {
 		image, err := cfg.Catalog.ServedAs(ctx, uid)
 		if status.IsNotFound(err) {
 			image, err = movedCopyOf(ctx, cfg.Catalog, uid)
@@ -230,7 +247,12 @@ func (rs Referrers) search(hasMoves bool) *referrerSearch {
 			return unchecked
 		case image.Whose.Patient == own.Patient && (own.Patient.ID != "" || image.StudyInstanceUID == from.ShownIn()):
 			return refersToNone
-		case !hasMoves && !wasOf(ctx, cfg.Catalog, image, own.Patient):
+		}
+		person, err := r.idsOf(ctx, own.Patient)
+		switch {
+		case slices.Contains(person, image.Whose.Patient):
+			return refersToNone
+		case !hasMoves && err == nil && !wasOf(ctx, cfg.Catalog, image, append(person, own.Patient)):
 			return unchecked
 		case change.NewStudy, hasMoves && (image.Amendment != nil || own.Refiled):
 			return refersToMoved
@@ -240,12 +262,13 @@ func (rs Referrers) search(hasMoves bool) *referrerSearch {
 			return refersToMoved
 		}
 		return unchecked
-	}}
+	}
+	return r
 }
 
-// wasOf reports whether an image came as a patient's, or was in a study that a move gave to that patient.
+// wasOf reports whether an image came under one of a person's IDs, or was in a study that a move gave to one.
 // After an error it reports true.
-func wasOf(ctx context.Context, c *catalog.Catalog, image catalog.Shown, patient catalog.PatientKey) bool {
+func wasOf(ctx context.Context, c *catalog.Catalog, image catalog.Shown, person []catalog.PatientKey) bool {
 	stored := image.Instance.StudyInstanceUID
 	study, err1 := c.Study(ctx, stored)
 	made, err2 := catalog.CorrectionsNaming(ctx, c.Reader, catalog.PatientKey{}, stored)
@@ -263,7 +286,7 @@ func wasOf(ctx context.Context, c *catalog.Catalog, image catalog.Shown, patient
 	}
 	return slices.ContainsFunc(former, func(key catalog.PatientKey) bool {
 		key, err := c.Survivor(ctx, key)
-		return err != nil || catalog.SameID(key, patient)
+		return err != nil || slices.ContainsFunc(person, func(id catalog.PatientKey) bool { return catalog.SameID(key, id) })
 	})
 }
 

@@ -179,3 +179,43 @@ func TestALateReportInAnotherStudyLeavesOnlyAfterAnAnswer(t *testing.T) {
 		})
 	}
 }
+
+func TestAReportUnderALinkedIDCountsAsThePatientsOwn(t *testing.T) {
+	const exam, linked, strangers, other = "2.25.71", "2.25.72", "2.25.73", "2.25.74"
+	const evidence = dicom.CurrentRequestedProcedureEvidenceSequence
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		a := d.machine.Node().Archive()
+		for _, n := range []string{"1", "2", "3"} {
+			d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, exam, n, "ELM")
+		}
+		d.storeCT(other, "ELM")
+		d.storeCT(strangers, "OAK")
+		d.issuer = "WEST"
+		d.storeCT(linked, "ELM")
+		d.storeReport(linked, "2", "ELM", evidence, exam+".1.1")
+		time.Sleep(5 * time.Second)
+		patientOf := func(uid string) catalog.PatientKey {
+			study, err := d.machine.Node().Catalog().Study(d.Context(), uid)
+			d.must(err)
+			return study.PatientKey
+		}
+		_, err := a.Identities().Link(d.Context(), sender, identity.Change{Patient: patientOf(exam), Other: patientOf(linked), Why: "one person"})
+		d.must(err)
+		for series, to := range map[string]string{".1": strangers, ".2": other} {
+			_, err = a.Correct(d.Context(), sender, curate.Decision{Kind: catalog.MoveSeries, Study: exam, Series: exam + series, ToUID: to, Why: "mistake"})
+			d.must(err)
+		}
+		d.storeReport(linked, "3", "ELM", evidence, exam+".1.1")
+		d.storeReport(linked, "4", "ELM", evidence, exam+".2.1") // that one has stayed with the person
+		time.Sleep(5 * time.Second)
+		b := d.create(share.Request{Studies: []string{linked}})
+		d.open(b, "")
+		listing := d.get(b, "dicom-web/instances", 200)
+		for n, isShown := range map[string]bool{"2": false, "3": false, "4": true} {
+			if strings.Contains(listing, linked+"."+n+".1") != isShown {
+				t.Errorf("the link shows report %s: %t", n, !isShown)
+			}
+		}
+	})
+}
