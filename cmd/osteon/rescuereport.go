@@ -63,7 +63,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{r.Corrected, "instances have their corrections applied"},
 		{len(r.Uncorrected), "studies have an instance that could not be corrected, and may name the wrong patient; report.json lists them under uncorrected"},
 		{len(r.CheckPatient), "studies may name the wrong patient; check the studies under check_patient in report.json before you use them"},
-		{len(r.PatientConflicts), "of these seem to hold another person's images, or have an unconfirmed move; see patient_conflicts"},
+		{len(r.PatientConflicts), "of these seem to hold another person's images or report, or have an unconfirmed move; see patient_conflicts"},
 		{r.Rejected - r.RejectedSent, "rejected images and rejection notes are not in --out; report.json gives the reasons under rejected_studies"},
 		{r.RejectedSent, "rejected images and rejection notes were sent; check that the receiver hides those under rejected_studies in report.json"},
 		{len(r.Overruled), "studies have images that were restored after a rejection note; the note is set apart, because it would hide them again; report.json lists them under overruled"},

@@ -92,11 +92,7 @@ var doubts = record.Register(record.Kind[doubtRecord]{
 		Identity: record.KeepsFirstName, Erasure: record.GoesWithStudies, OwnerLoss: record.NoOwner,
 		Expiry: record.UntilRemoved, Backup: record.Carried,
 	},
-	Decode: func(w catalog.WorkRecord) (doubtRecord, error) {
-		r := doubtRecord{number: w.Number}
-		err := record.DecodeJSON(w, &r, &r.Version, recordVersion)
-		return r, err
-	},
+	Decode: decodeDoubt,
 	Encode: func(r doubtRecord) (record.Row, error) {
 		if r.Mark != "" {
 			return record.JSON(r.ID, r.number, r.Mark, r)
@@ -110,6 +106,12 @@ var doubts = record.Register(record.Kind[doubtRecord]{
 		return record.Envelope{Patients: r.Patients, Studies: []string{r.Study}}, nil
 	},
 })
+
+func decodeDoubt(w catalog.WorkRecord) (doubtRecord, error) {
+	r := doubtRecord{number: w.Number}
+	err := record.DecodeJSON(w, &r, &r.Version, recordVersion)
+	return r, err
+}
 
 // indexOpen begins the index of an open doubt, and its time follows.
 const indexOpen = "open "

@@ -46,6 +46,17 @@ func (s *Service) AskAboutReferrer(ctx context.Context, patient catalog.PatientK
 	}
 }
 
+// StudyWithMovedReport returns the study about which a work record is an open MovedReport, or "".
+func StudyWithMovedReport(w catalog.WorkRecord) string {
+	if w.Kind != catalog.WorkDoubt {
+		return ""
+	}
+	if r, err := decodeDoubt(w); err == nil && r.Kind == MovedReport && r.Answer == "" {
+		return r.Study
+	}
+	return ""
+}
+
 // openReferrers returns the series of a study about which AskAboutReferrer has an open question.
 func (s *Service) openReferrers(ctx context.Context, r *catalog.Reader, study string) (open []string, _ error) {
 	all, err := catalog.ClassesOfSeries(ctx, r, study)

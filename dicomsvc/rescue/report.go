@@ -49,7 +49,7 @@ type Report struct {
 	// CheckPatient are the studies with an instance whose patient the table cannot tell.
 	CheckPatient []string `json:"check_patient,omitempty"`
 	// PatientConflicts are those of CheckPatient in which a correction seems to have renamed another
-	// person, or whose move is unconfirmed.
+	// person, whose move is unconfirmed, or whose report may describe moved images.
 	PatientConflicts []string `json:"patient_conflicts,omitempty"`
 	// Held are the Study Instance UIDs, the first lostMax, of which nothing may be deleted.
 	Held []string `json:"held,omitempty"`

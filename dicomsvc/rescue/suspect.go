@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	questions "osteon/dicomsvc/identity"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -59,6 +60,10 @@ func (s suspects) decided(c catalog.Command) {
 	case catalog.Doubt:
 		if c.Kind != 0 && c.Move == s.lastMove[c.Study] {
 			s.note(c.Study, c.Kind == catalog.QCMove)
+		}
+	case catalog.CarryRecord:
+		if study := questions.StudyWithMovedReport(c.Record); study != "" {
+			s.note(study, true)
 		}
 	}
 }

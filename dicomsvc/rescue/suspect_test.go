@@ -128,3 +128,17 @@ func TestTheReportNamesStudiesWhoseMoveIsUnconfirmed(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestTheReportNamesStudiesWhoseReportMayBeAStrangers(t *testing.T) {
+	t.Parallel()
+	b := newBones(t)
+	b.seal("1.2", newVersion("1.2.1.1", 1, 10))
+	for _, rest := range []string{`"study":"1.2"`, `"study":"1.3","answer":"keep"`} {
+		b.decisions = append(b.decisions, catalog.CarryRecord{Record: catalog.WorkRecord{
+			Kind: catalog.WorkDoubt, Key: "moved-report-1", Number: 1, Body: []byte(`{"version":1,"kind":"moved-report",` + rest + `}`),
+		}})
+	}
+	if got := b.rescue(b.dirs...); !slices.Equal(got.PatientConflicts, []string{"1.2"}) {
+		t.Errorf("got %v", got)
+	}
+}
