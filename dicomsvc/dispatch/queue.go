@@ -227,14 +227,20 @@ func (q *Queue) missesRejection(ctx context.Context, item Item) (bool, error) {
 	if ae, _ := q.cfg.Guard.Directory().Lookup(item.To); ae.Notices&catalog.NoticeRejection != 0 || ae.Notices&catalog.NoticeStudies != 0 && len(ae.Views) == 0 {
 		return false, nil
 	}
-	for l, err := range q.cfg.Catalog.Versions(ctx, item.Study, "") {
-		if err != nil && !status.IsNotFound(err) {
-			return false, err
-		} else if l.Rejected != 0 && l.Rejected != catalog.RejectedForQuality && l.Rejected != catalog.RejectedAsExpired {
-			return true, nil
+	sources, err := catalog.SourcesOf(ctx, q.cfg.Catalog.Reader, item.Study) // a moved series is stored in its former study
+	for _, study := range sources {
+		for l, err := range q.cfg.Catalog.Versions(ctx, study, "") {
+			if err != nil && !status.IsNotFound(err) {
+				return false, err
+			} else if l.Rejected == 0 || l.Rejected == catalog.RejectedForQuality || l.Rejected == catalog.RejectedAsExpired {
+				continue
+			}
+			if shown, err := q.cfg.Catalog.Shown(ctx, l.Instance.Version); err != nil || shown.StudyInstanceUID == item.Study {
+				return true, err
+			}
 		}
 	}
-	return false, nil
+	return false, err
 }
 
 // A Grant is the study's patient and the user's mandate at the time when the user chose the study.

@@ -358,6 +358,22 @@ func TestARejectionIsAQuestionAboutARoutesReceiver(t *testing.T) {
 	})
 }
 
+func TestTheRejectionOfAMovedSeriesIsAQuestionAboutItsReceiver(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		w.store("CT", "2.25.102", 1, 1)
+		w.stabilize("2.25.102")
+		ai, _ := w.routed(`"when":"true"`)
+		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"`+study+`","series":"`+study+`.1","toStudy":"2.25.102","why":"test"}`)
+		w.wantReceived(ai, 4)
+		w.must(w.ring.Nodes()[0].Node().Archive().Reject(w.Context(), officer, curate.Removal{Study: "2.25.102", Series: study + ".1"}, "113037"))
+		time.Sleep(15 * time.Second)
+		list, err := w.queue().List(w.Context(), officer, dispatch.Filter{State: dispatch.Failed})
+		if err != nil || len(list.Entries) != 1 || !failsWith("rejected")(list.Entries[0].Entry) {
+			w.Errorf("the queue has %+v, %v", list, err)
+		}
+	})
+}
+
 func TestAFormerReceiverIsNotForgotten(t *testing.T) {
 	inWorldWith(t, 1, calm, func(w *world) {
 		other := w.register("OTHER")

@@ -254,13 +254,15 @@ func (f *follower) carryOut(ctx context.Context, p plan, cursor record, upTo uin
 	return f.cfg.Ring.Records().Apply(ctx, append(p.records, table.Put(cursor))...)
 }
 
+const fellBehind = "the route fell behind the change feed and skipped studies or their corrections; find the studies with osteon route test, and send them again"
+
 // skipTo moves a cursor that has fallen out of the feed, and leaves a fault that names no study.
 func (f *follower) skipTo(ctx context.Context, cursor record, last uint64) error {
 	fault, err := f.get(ctx, shelfFault, f.name, "")
 	if err != nil {
 		return err
 	}
-	fault.At, fault.Why = f.cfg.Now(), "the route fell behind the change feed and skipped studies; find them with osteon route test"
+	fault.At, fault.Why = f.cfg.Now(), fellBehind
 	f.cfg.Log.Error(fault.Why, "route", f.name)
 	cursor.Change = last
 	return f.cfg.Ring.Records().Apply(ctx, table.Put(fault), table.Put(cursor))

@@ -47,8 +47,8 @@ func (r *receivers) follow(ctx context.Context, rules []storedRule) error {
 			return nil
 		},
 		Gap: func(uint64) error {
-			r.cfg.Log.Error("routes fell behind the change feed, so their destinations have missed corrections")
-			return nil
+			hasActed = true
+			return r.noteGap(ctx, rules)
 		},
 		Pages: pagesPerTick,
 	})
@@ -57,6 +57,25 @@ func (r *receivers) follow(ctx context.Context, rules []storedRule) error {
 	}
 	cursor.Change = r.looked
 	return r.cfg.Ring.Records().Apply(ctx, table.Put(cursor))
+}
+
+// noteGap gives a fault to each rule that sends studies with their patient.
+func (r *receivers) noteGap(ctx context.Context, rules []storedRule) error {
+	var faults []rec.Change
+	for _, rule := range rules {
+		fault, err := r.get(ctx, shelfFault, rule.Name, "")
+		if err != nil {
+			return err
+		} else if rule.To != "" && rule.Profile == "" {
+			fault.At, fault.Why = r.cfg.Now(), fellBehind
+			faults = append(faults, table.Put(fault))
+		}
+	}
+	r.cfg.Log.Error("routes fell behind the change feed; see osteon route list")
+	if len(faults) == 0 {
+		return nil
+	}
+	return r.cfg.Ring.Records().Apply(ctx, faults...)
 }
 
 // start stores the cursor once a rule is on. A restored ring, whose rules are off, thus ignores the
@@ -113,15 +132,9 @@ func (r *receivers) handle(ctx context.Context, c catalog.ChangeEntry) (acted bo
 
 // marksOf returns the marks of a study, and of the studies from which series were moved into it.
 func (s *Service) marksOf(ctx context.Context, uid string) (marks []record, _ error) {
-	studies := []string{uid}
-	for in, err := range s.cfg.Catalog.Served(ctx, uid, "") {
-		if status.IsNotFound(err) {
-			break
-		} else if err != nil {
-			return nil, err
-		} else if !slices.Contains(studies, in.Instance.StudyInstanceUID) {
-			studies = append(studies, in.Instance.StudyInstanceUID)
-		}
+	studies, err := catalog.SourcesOf(ctx, s.cfg.Catalog.Reader, uid)
+	if err != nil {
+		return nil, err
 	}
 	for _, uid := range studies {
 		found, err := table.NamingStudy(ctx, s.cfg.Ring.Records(), uid)
