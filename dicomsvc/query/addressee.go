@@ -32,7 +32,7 @@ const defaultPrefix = "X"
 type Addressee struct {
 	finder *Finder
 	ae     catalog.AE
-	// hospitals holds the issuers of the registered AEs, if there are several and the device has none.
+	// hospitals holds the issuers of the registered AEs, if the device has none. It is nil for a ring.
 	hospitals map[string]bool
 
 	mu    sync.Mutex
@@ -50,9 +50,7 @@ func (f *Finder) Addressee(title string) *Addressee {
 	ae.ForeignPrefix = cmp.Or(ae.ForeignPrefix, defaultPrefix)
 	a := &Addressee{finder: f, ae: ae}
 	if ae.Issuer == "" && !ae.KeepsForeignIDs {
-		if all := f.guard.Directory().Hospitals(); len(all) > 1 {
-			a.hospitals = all
-		}
+		a.hospitals = f.guard.Directory().Hospitals()
 	}
 	return a
 }
@@ -145,9 +143,6 @@ func (a *Addressee) patientFor(ctx context.Context, study string, whose catalog.
 	if !a.rewrites() || from.ID == "" || from.Issuer == a.ae.Issuer {
 		return from, false, nil
 	}
-	if a.ae.Issuer == "" && !a.hospitals[from.Issuer] {
-		return from, false, nil
-	}
 	if !whose.Stray && a.ae.Issuer != "" {
 		if to, err = a.ownID(ctx, study, from); err != nil {
 			return from, false, err
@@ -161,8 +156,9 @@ func (a *Addressee) patientFor(ctx context.Context, study string, whose catalog.
 	// If one side has no issuer, only another person under the same ID shows that it may be foreign.
 	if a.ae.Issuer == "" || from.Issuer == "" {
 		others, err := a.sharersOf(ctx, study, from)
+		isLocal := len(a.hospitals) == 1 && a.hospitals[from.Issuer] // so only a patient without an issuer can take the ID
 		for issuer, isStranger := range others {
-			isForeign = isForeign || isStranger && (a.ae.Issuer == "" || a.ae.Issuer == issuer)
+			isForeign = isForeign || isStranger && (a.ae.Issuer == "" && !isLocal || a.ae.Issuer == issuer)
 		}
 		if !isForeign || err != nil {
 			return from, false, err
@@ -215,7 +211,13 @@ func (a *Addressee) behind(ctx context.Context, asked catalog.PatientKey, withLi
 	}
 	patients, err := a.unprefixed(asked.ID)
 	patients = slices.DeleteFunc(patients, func(k catalog.PatientKey) bool {
-		return asked.Issuer != "" && k.Issuer != asked.Issuer || a.ae.Issuer == "" && !a.hospitals[k.Issuer]
+		isOther := asked.Issuer != "" && k.Issuer != asked.Issuer
+		if isOther || a.ae.Issuer != "" {
+			return isOther
+		}
+		_, isForeign, failed := a.patientFor(ctx, "", catalog.Whose{Patient: k}) // a real ID may look like a foreign one
+		err = cmp.Or(err, failed)
+		return !isForeign
 	})
 	own := catalog.PatientKey{ID: asked.ID, Issuer: a.ae.Issuer}
 	if err != nil || own.Issuer == "" || asked.Issuer != "" && asked != own {

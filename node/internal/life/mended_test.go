@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -28,6 +29,7 @@ func TestNothingStaysOfAMistake(t *testing.T) {
 			w.importAnOlderStrangersStudy, w.answerWithAKnownPatientsID, w.undoWhatWasReplaced, w.scanHalfNames,
 			w.resendAsAnotherPerson, w.resendAsAnotherPicture, w.resendWithAnOverlay, w.resendOverACuratorsCorrection,
 			w.rejectTheImageOfARule, w.rejectAfterARulesMove, w.rejectTheImageOfAResend, w.undoWhatChangedNothing, w.rejectAnImageOfARemovedDevice, w.readTwoPeopleWithOneID,
+			w.renewARulesEdits, w.moveByARuleAfterACurator,
 		} {
 			if failed := attempt(story); failed != nil {
 				t.Errorf("story %d: %s: %s", i, failed.rule, failed.detail)
@@ -159,13 +161,70 @@ func (w *world) rejectAfterARulesMove() {
 		"kind": "patient merge", "patient": "DX-FIRST^^^" + hospitals[0], "to": "DX-SURVIVOR^^^" + hospitals[0], "why": "a mistake",
 	})
 	w.judgeFirstImage(merged, "reject")
+	w.wantListed(merged, "DX-SURVIVOR", "WRONG")
+	later := scan("DX-FIRST", "19510203", "ROWAN^RITA")
+	w.wantListed(later, "DX-SURVIVOR", "MAKER")
 	w.undo(int(merge["number"].(float64)))
 	w.wantListed(merged, "DX-FIRST", "DX-SURVIVOR")
+	w.wantListed(merged, "ROWAN^RITA", "WRONG")
+	w.wantListed(later, "DX-FIRST", "DX-SURVIVOR")
 
 	s := scan("DX-OTHER", "19720405", "SORREL^SUE^WRONG", "SORREL^SUE")
 	w.do(root, "DELETE /device-rules/dx", nil)
 	w.judgeFirstImage(s, "reject")
 	w.wantListed(s, `"`+hospitals[0]+`"`, "WRONG")
+}
+
+// renewARulesEdits rejects the first image of a series that has a person's edit, and all the corrections that it may have.
+func (w *world) renewARulesEdits() {
+	w.register("OLDMG", hospitals[0])
+	w.do(root, "POST /device-rules", object{"name": "mg", "from": "OLDMG", "edits": []object{
+		{"action": "set", "attribute": "ViewPosition", "value": "RULED"}, {"action": "copy", "attribute": "SeriesDescription", "from": "ProtocolName"},
+	}})
+	time.Sleep(5 * time.Second)
+	p := w.newcomer("LIME", "LOTTE", "19570911")
+	s := w.newStudy(p, p.home)
+	it := w.newItem(s)
+	scan := func(n, protocol string) {
+		file := image(it, p.exactly(), p.home)
+		file.SetStrings(dicom.SOPInstanceUID, it.series+n)
+		file.SetStrings(dicom.ProtocolName, protocol)
+		w.storeAs("OLDMG", file)
+		time.Sleep(5 * time.Second)
+	}
+	correct := func(instance string, values object) {
+		w.do(root, "POST /corrections", object{"kind": "series correct", "study": s.uid, "series": it.series, "instance": instance, "values": values, "why": "checked"})
+	}
+	scan(".1", "KNEE")
+	scan(".2", "HIP")
+	correct(it.series+".2", object{"ViewPosition": "CHECKED"})
+	for n := range 62 {
+		correct("", object{"SeriesNumber": fmt.Sprint(n)})
+	}
+	w.do(root, "POST /studies/"+s.uid+"/reject", object{"instances": []string{it.series + ".1"}, "code": "113038", "reason": "a wrong entry"})
+	scan(".3", "HIP")
+	for n, view := range map[string]string{".2": "CHECKED", ".3": "RULED"} {
+		file := w.ask(root, "GET /dicom-web/studies/"+s.uid+"/series/"+it.series+"/instances/"+it.series+n+"/metadata", nil).text
+		if file, _, _ = strings.Cut(file, `"04000561"`); !strings.Contains(file, view) || strings.Contains(file, "KNEE") {
+			fail("a rule does not apply", "want %s and not KNEE in %s", view, file)
+		}
+	}
+}
+
+// moveByARuleAfterACurator proposes a rule's move that was prepared before a curator moved the study.
+func (w *world) moveByARuleAfterACurator() {
+	p, other := w.newcomer("OAK", "ODA", "19440102"), w.newcomer("FIR", "FEE", "19550304")
+	s := w.scanned(p.home, p.exactly())
+	w.scanned(other.home, other.exactly())
+	was := must(w.desk.Node().Catalog().Study(w.ctx, s.uid))
+	w.do(root, "POST /corrections", object{"kind": "study move", "study": s.uid, "to": other.home.String(), "why": "checked"})
+	member := w.desk.Node().Member()
+	err := member.Do(w.ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, catalog.Correct{Correction: catalog.Correction{
+		ID: [16]byte{1}, Kind: catalog.MoveStudy, Study: s.uid, To: was.PatientKey, PatientAttributes: was.PatientAttributes, Why: catalog.RuleReason + "old",
+	}})
+	if err == nil || !strings.Contains(w.listing(s), "FIR^FEE") {
+		fail("a study is filed under another person", "the rule's move ends with %v, and the study is %s", err, w.listing(s))
+	}
 }
 
 func (w *world) rejectTheImageOfAResend() {
@@ -231,6 +290,9 @@ func (w *world) rejectAnImageOfARemovedDevice() {
 		studies = append(studies, s)
 	}
 	w.do(root, "DELETE /ae/KIEV", nil)
+	if got := w.ask(root, "GET /dicom-web/studies/"+studies[0].uid+"/metadata", nil).text; !strings.Contains(got, "Иванова^Ольга") {
+		fail(lost, "the files of a removed device read as %s", got)
+	}
 	for i, s := range studies {
 		for _, step := range [][2]string{{"reject", "Таз"}, {"restore", "Колено"}} {
 			w.judgeFirstImage(s, step[0])
@@ -270,8 +332,14 @@ func (w *world) readTwoPeopleWithOneID() {
 		}
 	}
 	w.register("VISITOR", "")
-	if got := w.find("VISITOR", patientFind, dicom.QueryRetrieveLevel, "PATIENT", dicom.PatientID, "6002"); strings.Count(strings.Join(got, ""), "FAR") != 2 {
-		fail("a study is filed under another person", "a query gets %q", got)
+	for id, want := range map[string][]string{"6002": {"XFAR0-6002", "XFAR1-6002"}, "XFAR1-6002": {"XFAR1-6002"}} {
+		got := w.find("VISITOR", patientFind, dicom.QueryRetrieveLevel, "PATIENT", dicom.PatientID, id)
+		if !slices.EqualFunc(got, want, strings.Contains) {
+			fail("a study is filed under another person", "a query for %s gets %q", id, got)
+		}
+	}
+	if got, _ := w.get("VISITOR", first); !strings.Contains(got, "XFAR0-6002") {
+		fail("a study is filed under another person", "a retrieval gets %q", got)
 	}
 }
 
