@@ -166,7 +166,7 @@ func TestTwoPeopleDoNotLeaveUnderOneID(t *testing.T) {
 		files = append(files, examOf(t, i+1, e[0]))
 	}
 	for _, tt := range []struct{ setup, want string }{
-		{"ae add EASTCT --from 10.1.0.1 --issuer EAST", "6002/EAST 6002/WEST 6003/EAST 6003/ 6004/EAST 6004/"},
+		{"ae add EASTCT --from 10.1.0.1 --issuer EAST", "6002/EAST XWEST-6002/WEST 6003/EAST 6003/ XEAST-6004/EAST 6004/"},
 		{"ae add WESTCT --from 10.2.0.1 --issuer WEST", "XEAST-6002/EAST XWEST-6002/WEST 6003/EAST 6003/ XEAST-6004/EAST 6004/"},
 		{"ae add TEST --from 127.0.0.1 --replace --issuer EAST", "6002/ XWEST-6002/WEST 6003/ 6003/ 6004/ X-6004/"},
 		{"ae add TEST --from 127.0.0.1 --replace --keep-foreign-ids", "6002/ 6002/ 6003/ 6003/ 6004/ 6004/"},

@@ -156,15 +156,34 @@ func (a *Addressee) patientFor(ctx context.Context, study string, whose catalog.
 	// If one side has no issuer, only another person under the same ID shows that it may be foreign.
 	if a.ae.Issuer == "" || from.Issuer == "" {
 		others, err := a.sharersOf(ctx, study, from)
-		isLocal := len(a.hospitals) == 1 && a.hospitals[from.Issuer] // so only a patient without an issuer can take the ID
 		for issuer, isStranger := range others {
-			isForeign = isForeign || isStranger && (a.ae.Issuer == "" && !isLocal || a.ae.Issuer == issuer)
+			switch {
+			case !isStranger || isForeign || err != nil:
+			case a.ae.Issuer == issuer, len(a.hospitals) > 1:
+				isForeign = true
+			case a.ae.Issuer == "": // within one hospital, its devices know the first one under the ID
+				isForeign, err = a.cameAfter(ctx, study, from, catalog.PatientKey{ID: from.ID, Issuer: issuer})
+			}
 		}
 		if !isForeign || err != nil {
 			return from, false, err
 		}
 	}
 	return catalog.PatientKey{ID: a.prefixed(from), Issuer: from.Issuer}, true, nil
+}
+
+// cameAfter reports whether the first study of a patient came after that of another one.
+func (a *Addressee) cameAfter(ctx context.Context, study string, patient, other catalog.PatientKey) (bool, error) {
+	r, done, err := a.finder.backlog.ReaderOf(ctx, backlog.OutlineOf(study))
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	own, err1 := r.Claims(ctx, patient)
+	others, err2 := r.Claims(ctx, other)
+	return !slices.ContainsFunc(own, func(c catalog.Claim) bool {
+		return !slices.ContainsFunc(others, func(o catalog.Claim) bool { return !o.First.After(c.First) })
+	}), cmp.Or(err1, err2)
 }
 
 // Widen makes a query for one Patient ID find the foreign patients who leave under that ID. The

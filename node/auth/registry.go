@@ -139,6 +139,9 @@ func (r *Registry) read() (*book, error) {
 		if err != nil {
 			return b, err
 		}
+		if r.lax {
+			e.ID = strings.ToUpper(e.ID)
+		}
 		b.former[e.ID], _ = e.Value() // one damaged value must not lock every caller out
 	}
 	cas, err := r.catalog.CAs(context.Background())
@@ -189,6 +192,9 @@ func (r *Registry) ae(title string) *knownAE {
 
 // FormerCharsets returns the character sets of the removed AEs that had a title.
 func (r *Registry) FormerCharsets(title string) []setting.FormerCharset {
+	if r.lax {
+		title = strings.ToUpper(title)
+	}
 	return r.current().former[title]
 }
 
