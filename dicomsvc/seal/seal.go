@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -197,7 +198,7 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 			return 0, fmt.Errorf("the seal made no progress in time: %w", context.Cause(ctx))
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
-		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
+		case errors.As(err, &sink) && t.shunDisk(sink):
 			tries-- // this happens only once for each disk
 			s.cfg.Log.Warn("disk refused a shard; sealing without that disk", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
 		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && (t.plan.Placement[sink.Shard].Node != s.self || errors.Is(sink, journal.ErrFull)):
@@ -365,9 +366,6 @@ func (t *attempt) nodes() []place.Node {
 	nodes = room.Placeable(nodes)
 	for i := range nodes {
 		nodes[i].Live = nodes[i].Live && !t.avoid[nodes[i].ID]
-		if nodes[i].ID != t.sealer.self {
-			continue
-		}
 		nodes[i].Disks = slices.Clone(nodes[i].Disks)
 		for d := range nodes[i].Disks {
 			nodes[i].Disks[d].Leaving = nodes[i].Disks[d].Leaving || t.shun[nodes[i].Disks[d].ID]
@@ -390,19 +388,19 @@ func (t *attempt) mayRedial(shard int) bool {
 	return slices.ContainsFunc(t.nodes(), func(n place.Node) bool { return n.ID == id && n.Live })
 }
 
-// shunDisk leaves out the disk of this node that did not take a shard, and reports whether there are others to take it.
-func (t *attempt) shunDisk(shard int) bool {
-	if shard >= len(t.plan.Placement) || t.plan.Placement[shard].Node != t.sealer.self {
+// shunDisk leaves out a further disk that did not take a shard, and reports whether it did. The disk may have been
+// retired a moment ago, and its node's other disks keep the pack as strong. That does not help if the node is silent.
+func (t *attempt) shunDisk(sink *erasure.SinkError) bool {
+	if sink.Shard >= len(t.plan.Placement) {
 		return false
 	}
-	disk := t.plan.Placement[shard].Disk
-	for _, n := range t.nodes() {
-		if n.ID == t.sealer.self && n.Disk != disk && !t.shun[disk] {
-			t.shun[disk] = true
-			return true
-		}
+	at := t.plan.Placement[sink.Shard]
+	isSilent := errors.Is(sink, link.ErrLost) || errors.Is(sink, link.ErrUnreachable) || errors.Is(sink, os.ErrDeadlineExceeded)
+	if t.shun[at.Disk] || isSilent || !slices.ContainsFunc(t.nodes(), func(n place.Node) bool { return n.ID == at.Node && n.Disk != at.Disk }) {
+		return false
 	}
-	return false
+	t.shun[at.Disk] = true
+	return true
 }
 
 func (t *attempt) prepare(ctx context.Context) (err error) {
