@@ -51,12 +51,13 @@ type profileFlags struct {
 	Empty   []string `sep:"none" help:"Keep an attribute without its value. Repeat for more." placeholder:"ATTRIBUTE"`
 	Replace []string `sep:"none" help:"Give an attribute a fixed value. Repeat for more." placeholder:"ATTRIBUTE=VALUE"`
 	Mask    []string `sep:"none" help:"Blank regions in the images of one device and size, as in model=EPIQ 7,size=1024x768,region=1024x60+0+0. Repeat for more." placeholder:"MASK"`
+	Trust   []string `sep:"none" help:"Let out the images of a device that writes no text into them, as in model=DRX-Evolution. Repeat for more; this replaces the list, and none clears it." placeholder:"DEVICE"`
 	Allow   []string `help:"Do not hold back these objects, although they may show the patient's name: pixels, documents or SOP class UIDs, separated by commas; or none." placeholder:"KIND"`
 	File    string   `help:"Start from a JSON file, as osteon deidentify profile show --json prints it." placeholder:"FILE" type:"path"`
 }
 
 func (f profileFlags) edit() project.Edit {
-	return project.Edit{Retain: f.Retain, Allow: f.Allow, Keep: f.Keep, Remove: f.Remove, Empty: f.Empty, Replace: f.Replace, Masks: f.Mask}
+	return project.Edit{Retain: f.Retain, Allow: f.Allow, Trust: f.Trust, Keep: f.Keep, Remove: f.Remove, Empty: f.Empty, Replace: f.Replace, Masks: f.Mask}
 }
 
 // store applies the file and the edit to p, passes the result to put, and prints it as stored.
@@ -141,6 +142,9 @@ func printProfile(g *Globals, p deid.Profile) error {
 	for _, e := range p.Exceptions {
 		attribute := strings.TrimSuffix(e.Attribute+"@"+e.Creator, "@")
 		rows = append(rows, [2]string{string(e.Action), strings.TrimSuffix(attribute+"="+e.Value, "=")})
+	}
+	for _, device := range p.Trusted {
+		rows = append(rows, [2]string{"trusts", project.DeviceText(device)})
 	}
 	for i, m := range p.Masks {
 		rows = append(rows, [2]string{fmt.Sprint("mask ", i+1), project.MaskText(m)})

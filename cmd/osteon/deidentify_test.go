@@ -84,18 +84,14 @@ func TestExportDeidentified(t *testing.T) {
 	}
 
 	var answer struct {
-		HeldBack  []export.Held `json:"held_back"`
-		Unchecked int
+		HeldBack []export.Held `json:"held_back"`
 	}
 	got := run(0, exitPartly, "export STUDY --deidentify --format dicomdir --out DIR/basic --json")
 	if json.Unmarshal([]byte(got.out), &answer) != nil || len(answer.HeldBack) != 1 || answer.HeldBack[0].SeriesNumber != 9 {
 		t.Errorf("the report is not listed as held back: %s", got.out)
 	}
 	wantReads(t, r.nodes[0].Dir, "/deidentified", ct.study+",P7654,success,2")
-	got = run(1, exitPartly, "export STUDY --deidentify --format zip --out DIR/basic.zip")
-	if answer.Unchecked != 2 || !strings.Contains(got.out, "unchecked pixels: 2") {
-		t.Errorf("got %d unchecked images and %q, want 2 in both", answer.Unchecked, got.out)
-	}
+	run(1, exitPartly, "export STUDY --deidentify --format zip --out DIR/basic.zip")
 	basic := clean("basic", 3)
 	if !reflect.DeepEqual(basic, clean("basic.zip", 3)) {
 		t.Error("two nodes de-identify the study differently")

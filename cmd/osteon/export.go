@@ -99,21 +99,13 @@ func (c exportCmd) exportOne(ctx context.Context, g *Globals, client *admin.Clie
 	}
 	if c.profile != "" {
 		answer["profile"], answer["held_back"] = c.profile, append([]export.Held{}, done.HeldBack...)
-		answer["unchecked"] = done.Unchecked
 	}
 	return cmp.Or(g.print(answer, func(w io.Writer) {
 		fmt.Fprintf(w, "%d files written to %s\n", done.Files, filepath.Clean(to))
 		for _, held := range done.HeldBack {
 			fmt.Fprintln(w, "held back:", held)
 		}
-		warnUnchecked(w, done.Unchecked)
 	}), endOf(done))
-}
-
-func warnUnchecked(w io.Writer, images int) {
-	if images > 0 {
-		fmt.Fprintln(w, export.UncheckedWarning(images))
-	}
 }
 
 // endOf returns the error with which an export ends if it is a part.
@@ -162,7 +154,6 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 	if err := g.print(r, func(w io.Writer) {
 		fmt.Fprintf(w, "%d studies with %d files written to %s; %d were there already, %d show nothing, %d were removed\n",
 			r.Studies, r.Files, filepath.Clean(c.Out), r.There, r.Hidden, r.Removed)
-		warnUnchecked(w, r.Unchecked)
 	}); err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/dispatch"
-	"osteon/dicomsvc/export"
 	"osteon/node/admin"
 )
 
@@ -77,9 +76,6 @@ func printSends(w io.Writer, entries []dispatch.Entry, objects bool) {
 	}
 	t.flush()
 	for _, e := range entries {
-		if e.Unchecked > 0 {
-			fmt.Fprintf(w, "%s: %s\n", e.ID, export.UncheckedWarning(e.Unchecked))
-		}
 		if e.Duplicates > 0 {
 			fmt.Fprintf(w, "%s: The destination had %d of the objects already, and kept its earlier copies.\n", e.ID, e.Duplicates)
 		}

@@ -134,6 +134,62 @@ func TestCorpusStaysValid(t *testing.T) {
 	}
 }
 
+// TestNoTextOfTheCorpusNamesThePatient plants each of the patient's values in every text of every file.
+func TestNoTextOfTheCorpusNamesThePatient(t *testing.T) {
+	t.Parallel()
+	allow := []string{AllowPixels, AllowDocuments}
+	keeping := Profile{Allow: allow, Options: Options()[1:]}
+	for _, keyword := range []string{"TextValue", "SeriesDescription", "StudyDescription", "ImageComments", "PersonName", "UnformattedTextValue"} {
+		keeping.Exceptions = append(keeping.Exceptions, Exception{Attribute: keyword, Action: Keep})
+	}
+	profiles := []*Cleaner{cleaner(Profile{Allow: allow}), cleaner(keeping)}
+	values := []string{"OKAPI", "OLGA", "0077881", "19290607", "97 YEARS"}
+	var files, planted int
+	must(0, filepath.WalkDir(corpus.Dir(t), func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		_, header := readable(must(os.ReadFile(path)))
+		if header == nil {
+			return nil
+		}
+		files++
+		for i := range len(values) * len(profiles) {
+			value, d := values[i/len(profiles)], header.Clone()
+			dicom.AddItem(d, dicom.ContentSequence, numberItem(code("DCM", "121033", "Subject Age"), "97", "a"))
+			visit(d, func(el *dicom.Element) {
+				isText := el.VR.IsText() || el.VR == dicom.CS || el.VR == dicom.AE || el.VR == dicom.UR
+				isCode := el.Tag == dicom.CodeValue || el.Tag == dicom.CodingSchemeDesignator
+				if isText && !slices.Contains(fixed, el.Tag) && !slices.Contains(structural, el.Tag) && !el.Tag.IsPrivateCreator() && !(isCode && value == "97 YEARS") {
+					setText(el, el.VR, "OF "+value)
+					planted++
+				}
+			})
+			for _, el := range dicom.ItemWith(dicom.PatientName, "OKAPI^OLGA", dicom.PatientID, "0077881", dicom.PatientBirthDate, "19290607", dicom.PatientAge, "097Y").Elements {
+				d.Set(el)
+			}
+			if _, err := profiles[i%len(profiles)].Attributes(d, PatientKey{}); err != nil {
+				continue // nothing of it leaves
+			}
+			visit(d, func(el *dicom.Element) {
+				if got := text(el); strings.Contains(got, "OF "+value) || got == value || got == "097Y" {
+					t.Errorf("%s, profile %d: %v still has %q", entry.Name(), i%len(profiles), el.Tag, got)
+				}
+			})
+			added := dicom.ItemsOf(d, dicom.ContentSequence)
+			for _, number := range dicom.ItemsOf(added[len(added)-1], dicom.MeasuredValueSequence) {
+				if value == "97 YEARS" && number.String(dicom.NumericValue) != "90" {
+					t.Errorf("%s, profile %d: the age is %s", entry.Name(), i%len(profiles), number.String(dicom.NumericValue))
+				}
+			}
+		}
+		return nil
+	}))
+	if t.Logf("%d values were planted in %d files", planted, files); planted < 10*files || files == 0 {
+		t.Error("too few values were planted")
+	}
+}
+
 // TestRequiredAttributesStay covers attributes that the table removes, an IOD requires, and the
 // corpus lacks.
 func TestRequiredAttributesStay(t *testing.T) {

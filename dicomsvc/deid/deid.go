@@ -12,7 +12,7 @@
 // Table E.1-1 decides about the attributes that it lists; edition.go names its edition. rules.go
 // treats the names, UIDs, dates, addresses and free text that the table lacks in the same way, and
 // removes attributes that the dictionary does not know. The package reads no text in pixels or
-// documents. It holds such objects back by what their headers say.
+// documents. It lets such objects out only for a reason that holdback.go lists.
 package deid
 
 import (
@@ -86,8 +86,6 @@ type Outcome struct {
 	UIDs []Pair
 	// Masked says that the stored pixels must not leave. Only Object gives the masked ones.
 	Masked bool
-	// Unchecked marks an image in which neither a mask nor the header rules out burned-in text.
-	Unchecked bool
 }
 
 // UID returns the replacement of a UID. Well-known UIDs of the standard stay, and so do all UIDs
@@ -174,16 +172,16 @@ func (c *Cleaner) Header(d *dicom.Dataset, patient PatientKey) (Outcome, error) 
 	if err != nil {
 		return Outcome{}, err
 	}
-	return c.header(d, patient, plan)
+	return c.header(d, patient, nil, plan)
 }
 
-func (c *Cleaner) header(d *dicom.Dataset, patient PatientKey, plan pixelPlan) (Outcome, error) {
+func (c *Cleaner) header(d *dicom.Dataset, patient PatientKey, known []*dicom.Dataset, plan pixelPlan) (Outcome, error) {
 	earlier := d.String(dicom.LongitudinalTemporalInformationModified)
-	out, err := c.Attributes(d, patient)
+	out, err := c.Attributes(d, patient, known...)
 	if err != nil {
 		return Outcome{}, err
 	}
-	out.Masked, out.Unchecked = plan.changes(), plan.unchecked()
+	out.Masked = plan.changes()
 	for _, tag := range []dicom.Tag{dicom.PatientName, dicom.PatientID} {
 		if _, excepted := c.exceptions[attribute{tag: tag}]; !excepted {
 			d.SetStrings(tag, out.Pseudonym)
@@ -195,10 +193,13 @@ func (c *Cleaner) header(d *dicom.Dataset, patient PatientKey, plan pixelPlan) (
 
 // Attributes de-identifies a data set that is not a whole header, such as the answer to a search.
 // It adds at most a character set, and applies no rule about pixels or documents. A zero patient
-// means PatientOf(d). It fails with a *HeldBack for a sequence that it cannot look into.
-func (c *Cleaner) Attributes(d *dicom.Dataset, patient PatientKey) (Outcome, error) {
+// means PatientOf(d). It fails with a *HeldBack for a sequence that it cannot look into. known is as
+// in Request.
+func (c *Cleaner) Attributes(d *dicom.Dataset, patient PatientKey, known ...*dicom.Dataset) (Outcome, error) {
 	patient = cmp.Or(patient, PatientOf(d))
 	w := walk{Cleaner: c, patient: patient, pseudonym: c.Pseudonym(patient), days: c.Shift(patient), seen: map[string]string{}}
+	w.clues, w.ages = c.cluesIn(append([]*dicom.Dataset{d}, known...)...)
+	w.charset = d.Charset()
 	pair := func(tag dicom.Tag) Pair {
 		uid := d.String(tag)
 		return Pair{uid, w.uid(uid)}
@@ -207,7 +208,6 @@ func (c *Cleaner) Attributes(d *dicom.Dataset, patient PatientKey) (Outcome, err
 	out.Study, out.Series, out.Instance = pair(dicom.StudyInstanceUID), pair(dicom.SeriesInstanceUID), pair(dicom.SOPInstanceUID)
 	top := place{class: d.String(dicom.SOPClassUID), animal: d.Has(dicom.PatientSpeciesDescription) || d.Has(dicom.PatientSpeciesCodeSequence)}
 	if c.needsUTF8 {
-		w.charset = d.Charset()
 		d.ToUTF8()
 		d.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192")
 	}

@@ -194,6 +194,7 @@ func TestValidateNamesTheFault(t *testing.T) {
 		"choose either":     {Name: "p", Options: []Option{RetainFullDates, RetainModifiedDates}},
 		"cannot be allowed": {Name: "p", Allow: []string{"US"}},
 		"name the device":   {Name: "p", Masks: []Mask{{}}},
+		"trusted device 1":  {Name: "p", Trusted: []Device{{}}},
 		"columns and rows":  {Name: "p", Masks: []Mask{{Model: "m"}}},
 		"lie inside":        {Name: "p", Masks: []Mask{{Model: "m", Rows: 4, Columns: 4, Regions: []Region{{2, 0, 3, 1}}}}},
 		"no attribute":      except(Exception{Attribute: "Nonsense", Action: Keep}),
@@ -224,25 +225,23 @@ func TestHoldingBack(t *testing.T) {
 		cause Cause
 		allow string
 	}{
-		{class("2"), "", ""},
+		{class("2", dicom.ImageType, `ORIGINAL\PRIMARY\AXIAL`), "", ""},
+		{class("4.1", dicom.ImageType, `ORIGINAL\PRIMARY`), "", ""},
 		{class("6.1", dicom.BurnedInAnnotation, "NO"), "", ""},
 		{class("66.4", dicom.Modality, "SEG"), "", ""},
-		{class("77.1.6", dicom.ImageType, `ORIGINAL\PRIMARY\VOLUME`), "", ""},
-		{class("2", dicom.BurnedInAnnotation, "yes"), InPixels, AllowPixels},
-		{class("2", dicom.ImageType, `DERIVED\SECONDARY\SCREEN SAVE`), InPixels, ctClass},
-		{class("2", dicom.RecognizableVisualFeatures, "YES"), InPixels, AllowPixels},
-		{class("2", dicom.ImageType, `DERIVED\SECONDARY`), InPixels, AllowPixels},
-		{class("2", dicom.ImageType, `DERIVED\SECONDARY\OTHER`, dicom.WindowWidth, "1.0"), InPixels, AllowPixels},
-		{class("2", dicom.SeriesDescription, "Dose Report"), InPixels, AllowPixels},
-		{class("7", dicom.SeriesDescription, "Patient Protocol", dicom.BurnedInAnnotation, "NO"), InPixels, AllowPixels},
-		{class("12.1", dicom.SeriesDescription, "XA_DoseSummary2"), InPixels, AllowPixels},
-		{class("20", dicom.ImageComments, "Save Screens"), InPixels, AllowPixels},
-		{class("4", dicom.ImageType, `DERIVED\SECONDARY\SCREEN_CAPTURE`), InPixels, AllowPixels},
-		{class("2", dicom.SeriesDescription, "Low dose screening, low-dose protocol"), "", ""},
-		{class("2", dicom.SeriesDescription, "Outpatient protocol"), "", ""},
-		{class("2", dicom.ImageType, `DERIVED\SECONDARY`, dicom.ImageOrientationPatient, `1\0\0\0\1\0`), "", ""},
-		{class("1.2", dicom.ImageType, `DERIVED\SECONDARY`), "", ""},
-		{class("481.2", dicom.SeriesDescription, "Dose summary"), "", ""},
+		{class("481.2"), "", ""},
+		{class("1.1", dicom.ManufacturerModelName, "trusted"), "", ""},
+		{class("2", dicom.ImageType, `DERIVED\SECONDARY`, dicom.ImageOrientationPatient, `1\0\0\0\1\0`, dicom.ManufacturerModelName, "trusted"), "", ""},
+		{class("2", dicom.ImageType, ""), InPixels, AllowPixels},
+		{class("1.1", dicom.ImageType, `ORIGINAL\PRIMARY`), InPixels, AllowPixels},
+		{class("20", dicom.ImageType, `ORIGINAL\PRIMARY`), InPixels, AllowPixels},
+		{class("2", dicom.ImageType, `DERIVED\SECONDARY`, dicom.ImageOrientationPatient, `1\0\0\0\1\0`), InPixels, AllowPixels},
+		{class("2", dicom.ImageType, `ORIGINAL\PRIMARY`, dicom.BurnedInAnnotation, "yes", dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
+		{class("2", dicom.ImageType, `DERIVED\SECONDARY\SCREEN SAVE`, dicom.ManufacturerModelName, "trusted"), InPixels, ctClass},
+		{class("2", dicom.ImageType, `ORIGINAL\SECONDARY`, dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
+		{class("7", dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
+		{class("2", dicom.ImageType, `ORIGINAL\PRIMARY`, dicom.RecognizableVisualFeatures, "YES"), InPixels, AllowPixels},
+		{class("77.1.6", dicom.ImageType, `ORIGINAL\PRIMARY\OVERVIEW`, dicom.SpecimenLabelInImage, "NO", dicom.BurnedInAnnotation, "NO"), InPixels, AllowPixels},
 		{class("6.1"), InPixels, AllowPixels},
 		{class("7.4"), InPixels, AllowPixels},
 		{class("77.1.4"), InPixels, AllowPixels},
@@ -256,7 +255,7 @@ func TestHoldingBack(t *testing.T) {
 		d := ct(test.pairs...)
 		d.SetInt(dicom.Rows, 4)
 		held := new(HeldBack)
-		if _, err := cleaner(Profile{Allow: []string{"1.9.1"}}).Header(d.Clone(), PatientKey{}); errors.As(err, &held) != (err != nil) || held.Cause != test.cause {
+		if _, err := cleaner(Profile{Allow: []string{"1.9.1"}, Trusted: []Device{{Model: "TRUSTED"}}}).Header(d.Clone(), PatientKey{}); errors.As(err, &held) != (err != nil) || held.Cause != test.cause {
 			t.Errorf("%v: got %v, want cause %q", test.pairs, err, test.cause)
 		}
 		if test.allow == "" {

@@ -131,7 +131,7 @@ func cleaned(t testing.TB, c *Cleaner, o object) object {
 func ct(pairs ...any) *dicom.Dataset {
 	return dicom.ItemWith(append([]any{
 		dicom.SOPClassUID, ctClass, dicom.SOPInstanceUID, "1.9.3", dicom.SeriesInstanceUID, "1.9.2",
-		dicom.StudyInstanceUID, "1.9.1", dicom.PatientID, "P1",
+		dicom.StudyInstanceUID, "1.9.1", dicom.PatientID, "P1", dicom.ImageType, `ORIGINAL\PRIMARY`,
 	}, pairs...)...)
 }
 

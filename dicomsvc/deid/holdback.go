@@ -28,6 +28,8 @@ type HeldBack struct {
 	Cause Cause
 	// Reason is a sentence for the user, with the next step. It quotes no patient data.
 	Reason string
+	// IsAwaited marks an image of the exam itself, as opposed to a saved screen or a document.
+	IsAwaited bool
 }
 
 func (h *HeldBack) Error() string { return "held back: " + h.Reason }
@@ -36,7 +38,7 @@ func (h *HeldBack) Error() string { return "held back: " + h.Reason }
 func (h *HeldBack) Unwrap() error { return status.ErrUnsupported }
 
 func heldBack(cause Cause, format string, args ...any) error {
-	return &HeldBack{cause, fmt.Sprintf(format, args...)}
+	return &HeldBack{Cause: cause, Reason: fmt.Sprintf(format, args...)}
 }
 
 // pixelPlan says what must happen to the pixels of an object that may leave.
@@ -44,12 +46,6 @@ type pixelPlan struct {
 	regions   []Region
 	spareBits bool // an overlay lies in the unused bits of the pixel cells
 	allowed   bool // the object leaves only because the profile allows it
-	image     bool
-	noText    bool // the header says that there is no burned-in text
-}
-
-func (p pixelPlan) unchecked() bool {
-	return p.image && (p.allowed || len(p.regions) == 0 && !p.noText)
 }
 
 func (p pixelPlan) changes() bool { return len(p.regions) > 0 || p.spareBits }
@@ -73,21 +69,14 @@ func (c *Cleaner) Check(d *dicom.Dataset) error {
 	return err
 }
 
-// LeavesUnchecked reports whether Header would set Outcome.Unchecked. It does not change d.
-func (c *Cleaner) LeavesUnchecked(d *dicom.Dataset) bool {
-	plan, err := c.judge(d)
-	return err == nil && plan.unchecked()
-}
-
 // judge decides from the original header whether an object may leave.
 func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
 	class := d.String(dicom.SOPClassUID)
 	image := d.Has(dicom.Rows) || d.Has(dicom.PixelData)
 	plan := pixelPlan{regions: c.regions(d), spareBits: hasEmbeddedOverlay(d) && c.treatmentOf(dicom.OverlayData, dicom.OW, place{}) != kept}
-	plan.image, plan.noText = image, is(d, dicom.BurnedInAnnotation, "NO")
 	var held error
 	kind := class
-	switch sign := signOfText(d, class); {
+	switch doubt := c.doubtAboutPixels(d, class); {
 	case d.Has(dicom.PixelDataProviderURL):
 		return plan, heldBack(Unreadable, "its pixels are on another server; store the image with its pixels")
 	case d.Has(dicom.EncapsulatedDocument) || under(class, "104"):
@@ -102,8 +91,8 @@ func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
 		kind, held = AllowPixels, errVideo()
 	case is(d, dicom.RecognizableVisualFeatures, "YES"):
 		kind, held = AllowPixels, heldBack(InPixels, "its header says that the patient can be recognised in it; allow %q in the profile to send it as it is", AllowPixels)
-	case sign != "" && len(plan.regions) == 0:
-		kind, held = AllowPixels, heldBack(InPixels, "%s; add a mask for its device and size to the profile, or allow its SOP class", sign)
+	case doubt != "" && len(plan.regions) == 0:
+		kind, held = AllowPixels, &HeldBack{Cause: InPixels, Reason: doubt, IsAwaited: !isCapture(d, class) && !isLabel(d, class)}
 	}
 	if held != nil && !c.allows(kind, class) {
 		return plan, held
@@ -127,30 +116,38 @@ func errVideo() error {
 	return heldBack(InContent, "a video stream may hold text, sound and metadata; allow its SOP class in the profile to send it")
 }
 
-// signOfText says why an image may show text, or returns "".
-func signOfText(d *dicom.Dataset, class string) string {
+// doubtAboutPixels says why an image may show text. It returns "" only for a reason to trust its pixels.
+func (c *Cleaner) doubtAboutPixels(d *dicom.Dataset, class string) string {
+	const mask = "; add a mask for its device and size to the profile, or allow its SOP class"
 	switch {
 	case d.Has(dicom.BurnedInAnnotation) && !is(d, dicom.BurnedInAnnotation, "NO", ""):
-		return "its header says that it has burned-in text"
-	case is(d, dicom.SpecimenLabelInImage, "YES"), under(class, "77.1.6") && is(d, dicom.ImageType, "LABEL", "OVERVIEW") && !is(d, dicom.SpecimenLabelInImage, "NO"):
-		return "it shows the label of a slide"
-	case !under(class, "66", "481.2") && isDescribedAs(d, pageWords): // such a page is text, whatever its header says
-		return "dose and protocol pages often show the patient's name"
-	case is(d, dicom.BurnedInAnnotation, "NO"):
+		return "its header says that it has burned-in text" + mask
+	case isLabel(d, class):
+		return "it shows the label of a slide" + mask
+	case is(d, dicom.BurnedInAnnotation, "NO"), under(class, "66", "481.2"): // segmentations and dose grids are no pictures
 		return ""
-	case under(class, "66"): // segmentations
+	case isCapture(d, class):
+		return "screen captures and scans often show text" + mask
+	case under(class, sliceClasses...) && strings.EqualFold(d.String(dicom.ImageType), "ORIGINAL"),
+		slices.ContainsFunc(c.profile.Trusted, func(device Device) bool { return device.made(d) }):
 		return ""
-	case under(class, "3", "3.1", "6") || is(d, dicom.Modality, "US", "IVUS"):
-		return "ultrasound images often show text"
-	case under(class, "7") || d.Has(dicom.ConversionType) && !under(class, "481") || is(d, dicom.Modality, "SC", "OT", "DOC", "HC"),
-		is(d, dicom.ImageType, "PROTOCOL", "CT_SOM5 PROT"), isDescribedAs(d, captureWords), isNoSlice(d, class):
-		return "screen captures and scans often show text"
-	case under(class, "77") && !under(class, "77.1.6") || is(d, dicom.Modality, "XC", "ES"):
-		return "photographs and endoscopic images often show text"
-	case dicom.SOPClassName(class) == "":
-		return "images of an unknown SOP class may show text"
 	}
-	return ""
+	return "its header does not rule out burned-in text; look at the images of its device, and then trust that device in the profile or add a mask"
+}
+
+// sliceClasses are those of CT, MR and PET.
+var sliceClasses = []string{"2", "4", "128", "130"}
+
+func isLabel(d *dicom.Dataset, class string) bool {
+	return is(d, dicom.SpecimenLabelInImage, "YES") || under(class, "77.1.6") && is(d, dicom.ImageType, "LABEL", "OVERVIEW")
+}
+
+// isCapture reports whether an image is a saved screen or a scan. Scanners also store their dose pages
+// as secondary slices without an orientation.
+func isCapture(d *dicom.Dataset, class string) bool {
+	hasPlace := d.Has(dicom.ImageOrientationPatient) || d.Has(dicom.SharedFunctionalGroupsSequence)
+	return under(class, "7") || d.Has(dicom.ConversionType) && !under(class, "481") || is(d, dicom.ImageType, "SCREEN SAVE") ||
+		under(class, sliceClasses...) && is(d, dicom.ImageType, "SECONDARY") && !hasPlace
 }
 
 // is reports whether one of the attribute's values is one of terms, apart from case.
@@ -158,18 +155,22 @@ func is(d *dicom.Dataset, tag dicom.Tag, terms ...string) bool {
 	return slices.ContainsFunc(d.Strings(tag), func(v string) bool { return slices.Contains(terms, strings.ToUpper(v)) })
 }
 
-// regions returns the regions of all masks that match an image.
-func (c *Cleaner) regions(d *dicom.Dataset) []Region {
+// made reports whether an image comes from the device.
+func (v Device) made(d *dicom.Dataset) bool {
 	matches := func(want string, tag dicom.Tag) bool {
 		want = strings.TrimSpace(want)
 		return want == "" || strings.EqualFold(want, d.String(tag))
 	}
+	return matches(v.Manufacturer, dicom.Manufacturer) && matches(v.Model, dicom.ManufacturerModelName) && matches(v.Station, dicom.StationName)
+}
+
+// regions returns the regions of all masks that match an image.
+func (c *Cleaner) regions(d *dicom.Dataset) []Region {
 	rows, _ := d.Int(dicom.Rows)
 	columns, _ := d.Int(dicom.Columns)
 	var regions []Region
 	for _, m := range c.profile.Masks {
-		if m.Rows == rows && m.Columns == columns && matches(m.Manufacturer, dicom.Manufacturer) &&
-			matches(m.Model, dicom.ManufacturerModelName) && matches(m.Station, dicom.StationName) {
+		if m.Rows == rows && m.Columns == columns && m.Device().made(d) {
 			regions = append(regions, m.Regions...)
 		}
 	}

@@ -19,6 +19,9 @@ const (
 	shiftDaysMin, shiftDaysMax = 366, 3652
 	// ageYearsMax is the highest age that is kept. Higher ages are rare enough to identify a person.
 	ageYearsMax = 90
+	// A name of fewer than nameRunesMin letters is an initial, and a number of fewer than numberRunesMin
+	// characters occurs by chance. A defined term is blanked only for a clue of termRunesMin characters.
+	nameRunesMin, numberRunesMin, termRunesMin = 2, 4, 4
 	// depthMax bounds nesting, including sequences that are found inside values of VR UN.
 	depthMax = 64
 	// keepBytes is the largest object that is read into memory whole. A CT slice has 0.5 MiB.

@@ -57,7 +57,7 @@ func marked(inner *dicom.Dataset) *dicom.Dataset {
 }
 
 func leaf() *dicom.Dataset {
-	return dicom.ItemWith(dicom.PatientName, "MARK", dicom.ReferencedSOPInstanceUID, "1.9.8.7.6", dicom.TextValue, "MARK", dicom.Date, "19870605")
+	return dicom.ItemWith(dicom.PatientName, "MARKED", dicom.ReferencedSOPInstanceUID, "1.9.8.7.6", dicom.TextValue, "MARK", dicom.Date, "19870605")
 }
 
 // nested puts item at the given depth, inside sequences that the profile keeps.

@@ -20,8 +20,10 @@ type Request struct {
 	// To is Explicit or Implicit VR Little Endian, or else From or empty for the stored syntax.
 	// Deflated objects and masked images cannot keep theirs, and leave in Explicit VR Little Endian.
 	To      string
-	Patient PatientKey   // zero: the patient that the header names
-	Codecs  pixel.Codecs // decode frames for masks and for another syntax
+	Patient PatientKey // zero: the patient that the header names
+	// Known has what else the ring knows of the patient. These names and numbers are blanked in all text too.
+	Known  []*dicom.Dataset
+	Codecs pixel.Codecs // decode frames for masks and for another syntax
 }
 
 // Cleaned is a de-identified object. It is good while the stored object is open, and belongs to one
@@ -70,7 +72,7 @@ func (c *Cleaner) Object(ctx context.Context, o transform.Stored, r Request) (*C
 	if err != nil {
 		return nil, err
 	}
-	if out.Outcome, err = c.header(d, r.Patient, plan); err != nil {
+	if out.Outcome, err = c.header(d, r.Patient, r.Known, plan); err != nil {
 		return nil, err
 	}
 	after := new(dicom.Dataset)

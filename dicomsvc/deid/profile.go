@@ -21,6 +21,8 @@ type Profile struct {
 	Options    []Option    `json:"options,omitempty"`
 	Exceptions []Exception `json:"exceptions,omitempty"`
 	Masks      []Mask      `json:"masks,omitempty"`
+	// Trusted lists the devices that write no text into their images. It does not cover their saved screens.
+	Trusted []Device `json:"trusted,omitempty"`
 	// Allow lists what leaves although it would be held back: AllowPixels, AllowDocuments, or the
 	// UID of a SOP class. The pixels and documents of these objects leave unchanged.
 	Allow []string `json:"allow,omitempty"`
@@ -107,8 +109,22 @@ type Exception struct {
 	Value string `json:"value,omitempty"`
 }
 
-// A Mask blanks the regions where a device writes text into images of one size. Manufacturer, Model
-// and Station must equal the image's values, apart from case. An empty one matches every image.
+// A Device names the source of images. Its values must equal an image's, apart from case. An empty one
+// matches every image.
+type Device struct {
+	Manufacturer string `json:"manufacturer,omitempty"`
+	Model        string `json:"model,omitempty"`
+	Station      string `json:"station,omitempty"`
+}
+
+func (v Device) check() error {
+	if name := strings.TrimSpace(v.Manufacturer + v.Model + v.Station); name == "" || len(name) > valueBytesMax {
+		return fmt.Errorf("name the device by manufacturer, model or station, in at most %d bytes", valueBytesMax)
+	}
+	return nil
+}
+
+// A Mask blanks the regions where a Device writes text into images of one size.
 type Mask struct {
 	Manufacturer string   `json:"manufacturer,omitempty"`
 	Model        string   `json:"model,omitempty"`
@@ -117,6 +133,9 @@ type Mask struct {
 	Rows         int      `json:"rows"`
 	Regions      []Region `json:"regions"`
 }
+
+// Device returns the device of the mask.
+func (m Mask) Device() Device { return Device{m.Manufacturer, m.Model, m.Station} }
 
 // A Region is a rectangle in pixels, counted from 0 at the top left.
 type Region struct {
@@ -135,8 +154,8 @@ func (p Profile) Validate() error {
 	if len(p.Name) > nameBytesMax || !profileName.MatchString(p.Name) {
 		fault("the name must have 1 to %d letters, digits, dots, hyphens or underscores, and begin with a letter or digit", nameBytesMax)
 	}
-	if len(p.Exceptions) > exceptionsMax || len(p.Masks) > masksMax || len(p.Allow) > allowMax || len(p.Options) > allowMax {
-		return fmt.Errorf("%w: a profile holds at most %d exceptions, %d masks and %d allowed classes, and each option once",
+	if len(p.Exceptions) > exceptionsMax || len(p.Masks)+len(p.Trusted) > masksMax || len(p.Allow) > allowMax || len(p.Options) > allowMax {
+		return fmt.Errorf("%w: a profile holds at most %d exceptions, %d masks and trusted devices, and %d allowed classes, and each option once",
 			ErrInvalid, exceptionsMax, masksMax, allowMax)
 	}
 	for _, o := range p.Options {
@@ -160,6 +179,11 @@ func (p Profile) Validate() error {
 	for i, m := range p.Masks {
 		if err := m.check(); err != nil {
 			fault("mask %d: %v", i+1, err)
+		}
+	}
+	for i, device := range p.Trusted {
+		if err := device.check(); err != nil {
+			fault("trusted device %d: %v", i+1, err)
 		}
 	}
 	for _, a := range p.Allow {
@@ -242,9 +266,9 @@ var fixed = []dicom.Tag{
 var identifiers = []dicom.Tag{dicom.StudyInstanceUID, dicom.SeriesInstanceUID, dicom.SOPInstanceUID, dicom.ReferencedSOPInstanceUID}
 
 func (m Mask) check() error {
-	switch device := strings.TrimSpace(m.Manufacturer + m.Model + m.Station); {
-	case device == "" || len(device) > valueBytesMax:
-		return fmt.Errorf("name the device by manufacturer, model or station, in at most %d bytes", valueBytesMax)
+	switch err := m.Device().check(); {
+	case err != nil:
+		return err
 	case m.Columns < 1 || m.Rows < 1 || m.Columns > math.MaxUint16 || m.Rows > math.MaxUint16:
 		return errors.New("give the columns and rows of the images, because the text lies elsewhere in images of another size")
 	case len(m.Regions) == 0 || len(m.Regions) > regionsMax:

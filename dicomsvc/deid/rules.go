@@ -179,21 +179,6 @@ var beyondTable = func() map[dicom.Tag]row {
 
 func isOverlay(tag dicom.Tag) bool { return tag.Group()&0xFF01 == 0x6000 }
 
-// statesBirthDate reports whether d is a content item whose value is a date of birth, as in the
-// subject context of a report (PS3.16 TID 1007). No option keeps or shifts such a date.
-func statesBirthDate(d *dicom.Dataset) bool {
-	if !d.Has(dicom.Date) && !d.Has(dicom.DateTime) {
-		return false
-	}
-	for _, name := range dicom.ItemsOf(d, dicom.ConceptNameCodeSequence) {
-		switch name.String(dicom.CodingSchemeDesignator) + " " + name.String(dicom.CodeValue) {
-		case "DCM 121031", "LN 21112-8", "SCT 184099003":
-			return true
-		}
-	}
-	return false
-}
-
 // holdsContent reports whether a sequence with the action D is the content of a report or of a
 // presentation state. Its codes, numbers and references stay; its names and free text do not.
 func holdsContent(tag dicom.Tag) bool {

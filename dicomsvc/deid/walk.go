@@ -16,7 +16,9 @@ type walk struct {
 	patient   PatientKey
 	pseudonym string
 	days      int
-	charset   string             // the header's character set before it became UTF-8
+	charset   string // the header's character set before it became UTF-8
+	clues     clues
+	ages      []int              // of the patient, in years
 	declared  map[attribute]bool // the private attributes that the header declares safe
 
 	seen  map[string]string // replaced UIDs; nil: they are not recorded
@@ -27,7 +29,7 @@ func (w *walk) dataset(d *dicom.Dataset, at place) error {
 	if at.depth > depthMax {
 		return heldBack(Unreadable, "its sequences nest more than %d deep", depthMax)
 	}
-	private, birth := w.privateToKeep(d), statesBirthDate(d)
+	private, hidesValue := w.privateToKeep(d), w.hidesValueOf(d)
 	n := 0
 	for _, el := range d.Elements {
 		vr, t := vrOf(el.Tag), removed
@@ -37,14 +39,14 @@ func (w *walk) dataset(d *dicom.Dataset, at place) error {
 		} else if rule, stays := private[el.Tag]; stays {
 			vr, t, at.vendor = cmp.Or(rule.vr, el.VR), rule.treatment, at.vendor || rule.listed
 		}
+		if hidesValue && t != removed {
+			t = hideValue(&el, vr, t)
+		}
 		if t == removed {
 			continue
 		}
-		if birth && (el.Tag == dicom.Date || el.Tag == dicom.DateTime) {
-			if _, excepted := w.exceptions[attribute{tag: el.Tag}]; !excepted {
-				setText(&el, vr, dummyOf(vr))
-				t = kept
-			}
+		if t == kept && !el.IsEmpty() && el.VR != dicom.SQ && !bytes.HasPrefix(el.Value, itemTag) && w.gives(d, &el, vr, at) {
+			setText(&el, vr, dummyOf(vr))
 		}
 		if err := w.element(&el, vr, t, at); err != nil {
 			return err

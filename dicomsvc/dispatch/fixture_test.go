@@ -107,6 +107,7 @@ func (w *world) put(sender, study string, i int, pairs ...any) ingest.PutResult 
 	body, err := dicom.ItemWith(append([]any{
 		dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, fmt.Sprint(study, ".1.", i), dicom.SeriesInstanceUID, study + ".1",
 		dicom.StudyInstanceUID, study, dicom.Modality, "CT", dicom.PatientName, "Zimmerli^Quirin", dicom.PatientID, "ZQ-4815",
+		dicom.ImageType, `ORIGINAL\PRIMARY`,
 	}, pairs...)...).Encode(nil, dicom.ExplicitVRLittleEndian)
 	w.must(err)
 	body = append(body, "\xe0\x7f\x10\x00OW\x00\x00\x02\x00\x00\x00px"...) // Pixel Data

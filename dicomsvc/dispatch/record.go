@@ -50,8 +50,6 @@ type Entry struct {
 	HeldBack  int `json:"held_back"`
 	// Problems names the first objects that failed or were held back.
 	Problems []Problem `json:"problems,omitempty"`
-	// Unchecked counts the de-identified images among Sent that may show text; see deid.Outcome.
-	Unchecked int `json:"unchecked,omitempty"`
 	// Duplicates counts the objects among Sent of which the destination kept its earlier copy.
 	Duplicates int `json:"duplicates,omitempty"`
 }
@@ -67,7 +65,7 @@ type Problem struct {
 func shown(e queue.Entry) Entry {
 	out := Entry{
 		ID: e.ID, Item: itemOf(e), By: e.By, State: State(e.State), Queued: e.Queued, Due: e.Due, Ended: e.Ended, Tries: e.Tries, Error: e.Error,
-		Instances: e.Instances, Sent: e.Sent, Failed: e.Failed, HeldBack: e.HeldBack, Unchecked: e.Unchecked,
+		Instances: e.Instances, Sent: e.Sent, Failed: e.Failed, HeldBack: e.HeldBack,
 		Duplicates: e.Duplicates, Partial: e.AwaitsRest(), OldCopy: queue.IsOldCopy(e.Error),
 	}
 	for _, p := range e.Problems {

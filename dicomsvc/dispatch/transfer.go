@@ -45,9 +45,8 @@ type transfer struct {
 	list, marks  []byte               // a digest of all, and a bit for each instance that was sent
 	sent         int
 	failed, held int
-	unchecked    int             // of those that were sent
-	duplicates   int             // of those that were sent
-	isUnchecked  map[string]bool // by SOP Instance UID, once the instance is prepared
+	duplicates   int    // of those that were sent
+	awaited      string // why the first image of the exam itself was held back
 	problems     []queue.Problem
 	firstFailure string
 	changed      bool // since the last save
@@ -64,7 +63,7 @@ func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
 	e.Instances, e.Sent, e.Failed, e.HeldBack = len(t.all), t.sent, t.failed, t.held
 	e.List, e.Marks, e.Problems = t.list, slices.Clone(t.marks), slices.Clone(t.problems)
 	if t.cfg.Catalog.Reached(catalog.EditionRecords) {
-		e.Unchecked, e.Duplicates = t.unchecked, t.duplicates
+		e.Duplicates = t.duplicates
 	}
 	if ended {
 		e.Has = t.holdings()
@@ -260,8 +259,6 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 			t.mark(i)
 		}
 	}
-	// The entry does not say which images were unchecked. If some go again, the count errs upwards.
-	t.unchecked, t.isUnchecked = min(r.Unchecked, t.sent), map[string]bool{}
 	t.duplicates = min(r.Duplicates, t.sent)
 	return study, missing, nil
 }
@@ -345,9 +342,6 @@ func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, o *retrie
 			return out, err
 		}
 		out.SOPInstanceUID, out.Syntax, body = clean.Instance.New, clean.Syntax, clean
-		t.mu.Lock()
-		t.isUnchecked[in.SOPInstanceUID] = clean.Unchecked
-		t.mu.Unlock()
 	case syntax != in.TransferSyntaxUID:
 		body, err = transform.Rewrite(ctx, t.cfg.Codecs(), o, in.TransferSyntaxUID, syntax)
 	default:
@@ -374,13 +368,13 @@ func (t *transfer) done(instance string, err error) {
 	switch {
 	case err == nil:
 		t.mark(t.position[instance])
-		if t.isUnchecked[instance] {
-			t.unchecked++
-		}
 		return
 	case errors.As(err, &held):
 		t.held++
 		problem.HeldBack, problem.Reason = true, notify.Reason(errors.New(held.Reason))
+		if held.IsAwaited {
+			t.awaited = cmp.Or(t.awaited, problem.Reason)
+		}
 	default:
 		t.failed++
 		problem.Reason = notify.Reason(err)
@@ -398,7 +392,8 @@ func (t *transfer) duplicate() {
 	t.duplicates++
 }
 
-// verdict returns an error if objects failed, or if the profile let none out.
+// verdict returns an error if objects failed, or if the profile let none out. It does so too if a route
+// has held back images of the exam, because nobody watches it and a clinical service may wait for them.
 func (t *transfer) verdict() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -407,6 +402,8 @@ func (t *transfer) verdict() error {
 		return queue.Fail(queue.Refused, fmt.Errorf("%d of %d objects were not delivered: %s", t.failed, len(t.all), t.firstFailure))
 	case t.sent == 0:
 		return queue.Fail(queue.Final, fmt.Errorf("the profile held back every object: %s", t.problems[0].Reason))
+	case t.awaited != "" && t.began.Route != "":
+		return queue.Fail(queue.Final, fmt.Errorf("the profile held back %d of %d objects: %s", t.held, len(t.all), t.awaited))
 	}
 	return nil
 }

@@ -30,7 +30,6 @@ type file struct {
 	header                  *dicom.Dataset // for the DICOMDIR
 	meta                    []byte
 	body                    body
-	unchecked               bool // see deid.Outcome
 	stray                   bool // see catalog.Whose
 }
 
@@ -46,7 +45,6 @@ type archive struct {
 	missing string
 
 	files, folders int
-	unchecked      int
 	series         string
 	directory      dicom.Directory
 	instances      hash.Hash // the same files get the same DICOMDIR
@@ -64,9 +62,6 @@ func newArchive(format Format, w io.Writer, now time.Time) *archive {
 
 func (a *archive) add(f file) error {
 	a.files++
-	if f.unchecked {
-		a.unchecked++
-	}
 	if a.format == Files {
 		return a.write(fmt.Sprintf("%08d.dcm", a.files), f)
 	}
@@ -104,11 +99,7 @@ func (a *archive) write(name string, f file) (err error) {
 	if a.zip != nil {
 		w, err = a.create(name)
 	} else {
-		header := &tar.Header{Name: name, Mode: 0o600, Size: int64(len(f.meta)) + f.body.Size(), Format: tar.FormatPAX}
-		if f.unchecked {
-			header.PAXRecords = map[string]string{"comment": UncheckedComment}
-		}
-		err = a.tar.WriteHeader(header)
+		err = a.tar.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(f.meta)) + f.body.Size(), Format: tar.FormatPAX})
 	}
 	if err == nil {
 		_, err = w.Write(f.meta)
@@ -145,11 +136,6 @@ func (a *archive) close(held []Held) error {
 	}
 	if a.zip == nil {
 		return a.tar.Close()
-	}
-	if a.unchecked > 0 {
-		if err := a.zip.SetComment(UncheckedWarning(a.unchecked)); err != nil {
-			return err
-		}
 	}
 	return a.zip.Close()
 }

@@ -42,7 +42,7 @@ func (b *Bundle) Add(ctx context.Context, by catalog.Principal, number int, r Re
 		b.out.note(fmt.Sprintf("%04d (%s)", number, j.uid), *j.verdict)
 		err = out.writeLists(j.held)
 	}
-	if b.out.unchecked += out.unchecked; out.broken {
+	if out.broken {
 		err = fmt.Errorf("%w: %w", ErrBroken, err)
 	}
 	return len(j.held), err

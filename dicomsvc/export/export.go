@@ -224,6 +224,6 @@ func (j *job) addCleaned(ctx context.Context, in *retrieve.Instance, o *retrieve
 	}
 	return j.list(ctx, in, file{
 		series: in.SeriesInstanceUID, class: in.SOPClassUID, instance: clean.Instance.New, syntax: clean.Syntax,
-		header: header, meta: clean.Meta(), body: clean, unchecked: clean.Unchecked,
+		header: header, meta: clean.Meta(), body: clean,
 	})
 }

@@ -23,14 +23,6 @@ const (
 	HeldBackText = "HELDBACK.TXT"   // in a ZIP
 )
 
-// UncheckedComment is the PAX comment of each file in a tar that has deid.Outcome.Unchecked.
-const UncheckedComment = "pixels not checked"
-
-// UncheckedWarning tells the user how many de-identified images may still show text.
-func UncheckedWarning(images int) string {
-	return fmt.Sprintf("images that left with unchecked pixels: %d; look at them for burned-in names", images)
-}
-
 // Held describes an object that a profile holds back. It has no UID of the study, because the list
 // may travel with the de-identified files.
 type Held struct {
@@ -57,8 +49,6 @@ func (h Held) String() string {
 type Preview struct {
 	Instances int    `json:"instances"` // all of the study, those held back included
 	HeldBack  []Held `json:"held_back"`
-	// Unchecked counts the images that would leave although they may show text.
-	Unchecked int `json:"unchecked"`
 }
 
 // Preview judges the objects of a study by their headers. The export holds back more if it finds a
@@ -72,9 +62,6 @@ func (s *Service) Preview(ctx context.Context, by catalog.Principal, study, prof
 	for found, err := range verdict.Aside(s.cfg.Query.LeanHeaders(ctx, by, query.Selection{StudyInstanceUIDs: []string{study}})) {
 		if err == nil {
 			preview.Instances++
-			if p.Cleaner.LeavesUnchecked(found.Header) && !found.Instance.Whose().Stray {
-				preview.Unchecked++
-			}
 			if err = p.Cleaner.Check(found.Header); found.Instance.Whose().Stray {
 				err = project.Stray()
 			}

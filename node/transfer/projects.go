@@ -14,7 +14,7 @@ import (
 func newProjects(cfg Config) *project.Service {
 	a := cfg.Archive
 	return project.New(project.Config{
-		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Codecs: cfg.Codecs, Rand: cfg.Env.Rand,
+		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Codecs: cfg.Codecs, Rand: cfg.Env.Rand, Linked: a.Identities().Linked,
 		Headers: func(ctx context.Context, study string) iter.Seq2[*retrieve.Described, error] {
 			return a.Queries().Headers(ctx, a.Ring().AsSystem(), query.Selection{StudyInstanceUIDs: []string{study}})
 		},

@@ -85,8 +85,6 @@ type Report struct {
 	// study. Held counts them for the whole folder.
 	HeldBack map[string][]export.Held `json:"held_back,omitempty"`
 	Held     int                      `json:"held,omitempty"`
-	// Unchecked counts the de-identified images that may show text.
-	Unchecked int `json:"unchecked,omitempty"`
 }
 
 // Flaws says why the folder is no whole and current copy of the archive.
@@ -340,7 +338,7 @@ func (u *update) refresh(ctx context.Context, l export.Listed, old entry) (entry
 		return old, err
 	}
 	if next, err = u.replace(old, next); err == nil && next.Problem != problemKept && done.Files > 0 {
-		u.Studies, u.Files, u.Unchecked = u.Studies+1, u.Files+done.Files, u.Unchecked+done.Unchecked
+		u.Studies, u.Files = u.Studies+1, u.Files+done.Files
 	}
 	return next, err
 }

@@ -23,8 +23,6 @@ import (
 type Result struct {
 	Files    int // whole DICOM objects; the DICOMDIR does not count
 	HeldBack []export.Held
-	// Unchecked counts the de-identified images among Files that may show text.
-	Unchecked int
 	// Missing says why the export is a part. It is empty for a whole one.
 	Missing string
 }
@@ -130,9 +128,6 @@ func each(r io.Reader, write func(name string, content io.Reader) error) (result
 			result.Missing = strings.Join(strings.Fields(missing.String()), " ")
 		} else if header.Name != "DICOMDIR" && !isOfDisc(header.Name) {
 			result.Files++
-		}
-		if header.PAXRecords["comment"] == export.UncheckedComment {
-			result.Unchecked++
 		}
 	}
 }

@@ -12,8 +12,9 @@ import (
 
 // An Edit is a change of a profile in the words of the command line.
 type Edit struct {
-	// Retain and Allow replace their lists unless they are empty. The word none clears a list.
-	Retain, Allow []string
+	// Retain, Allow and Trust replace their lists unless they are empty. The word none clears a list.
+	// Trust is in the form of DeviceText.
+	Retain, Allow, Trust []string
 	// Keep, Remove and Empty name attributes, and Replace has ATTRIBUTE=VALUE. A private attribute is
 	// TAG@CREATOR. Each replaces an earlier exception for its attribute, and Reset only removes one.
 	Keep, Remove, Empty, Replace, Reset []string
@@ -33,6 +34,19 @@ func (e Edit) Apply(p deid.Profile) (_ deid.Profile, err error) {
 	}
 	if len(e.Allow) > 0 {
 		p.Allow = words(e.Allow)
+	}
+	if len(e.Trust) > 0 {
+		p.Trusted = nil
+	}
+	for _, text := range e.Trust {
+		if strings.EqualFold(parse.Trim(text), "none") {
+			continue
+		}
+		m, err := parseMask(text)
+		if err != nil || m.Columns != 0 || m.Regions != nil {
+			return p, fmt.Errorf("device %.70q: name it by manufacturer, model or station, as in model=DRX-Evolution", text)
+		}
+		p.Trusted = append(p.Trusted, m.Device())
 	}
 	if p.Exceptions, err = e.exceptions(slices.Clone(p.Exceptions)); err != nil {
 		return p, err
@@ -165,13 +179,19 @@ func numbers(text, separators string, into ...*int) error {
 	return nil
 }
 
-func deviceText(m deid.Mask) (text string) {
-	for _, part := range [][2]string{{"manufacturer", m.Manufacturer}, {"model", m.Model}, {"station", m.Station}} {
+// DeviceText returns a device as Edit reads it, such as "manufacturer=Acme,model=DR 7".
+func DeviceText(d deid.Device) string {
+	var parts []string
+	for _, part := range [][2]string{{"manufacturer", d.Manufacturer}, {"model", d.Model}, {"station", d.Station}} {
 		if part[1] != "" {
-			text += part[0] + "=" + part[1] + ","
+			parts = append(parts, part[0]+"="+part[1])
 		}
 	}
-	return text + fmt.Sprintf("size=%dx%d", m.Columns, m.Rows)
+	return strings.Join(parts, ",")
+}
+
+func deviceText(m deid.Mask) string {
+	return fmt.Sprintf("%s,size=%dx%d", DeviceText(m.Device()), m.Columns, m.Rows)
 }
 
 // MaskText returns a mask as Edit reads it, such as "model=EPIQ 7,size=1024x768,region=1024x60+0+0".

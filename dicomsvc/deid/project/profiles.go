@@ -179,6 +179,9 @@ func (s *Service) encodeForRing(p deid.Profile) ([]byte, error) {
 	if slices.ContainsFunc(p.Exceptions, deid.Exception.NeedsUTF8) && !s.cfg.Catalog.Reached(editionUTF8) {
 		return nil, fmt.Errorf("%w: a replacement beyond ASCII: %w", status.ErrConflict, catalog.ErrEdition)
 	}
+	if len(p.Trusted) > 0 && !s.cfg.Catalog.Reached(editionTrusted) {
+		return nil, fmt.Errorf("%w: a trusted device: %w", status.ErrConflict, catalog.ErrEdition)
+	}
 	return encodeProfile(p)
 }
 

@@ -1,12 +1,14 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 
 	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -22,7 +24,13 @@ type Project struct {
 	service *Service
 
 	mu         sync.Mutex
-	remembered map[string]deid.PatientKey // by original Study Instance UID
+	remembered map[string]subject // by original Study Instance UID
+}
+
+// A subject is the patient of a study, with all that the ring knows her by.
+type subject struct {
+	deid.PatientKey
+	known []*dicom.Dataset
 }
 
 // Open returns the project of a profile. It needs a quorum only to create the key of the basic
@@ -43,13 +51,18 @@ func (s *Service) Open(ctx context.Context, name string) (*Project, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the profile %s: %w", profile.Name, err)
 	}
-	return &Project{Profile: profile, Cleaner: cleaner, service: s, remembered: map[string]deid.PatientKey{}}, nil
+	return &Project{Profile: profile, Cleaner: cleaner, service: s, remembered: map[string]subject{}}, nil
 }
 
 // Remember records the way back to a study, and must succeed before any of its data leaves. It
 // returns the study's patient, so that all its objects get one pseudonym and one date offset. The
 // first call for a study needs a quorum; later ones write nothing. Errors: status.ErrNotFound.
 func (p *Project) Remember(ctx context.Context, study string) (deid.PatientKey, error) {
+	patient, err := p.remember(ctx, study)
+	return patient.PatientKey, err
+}
+
+func (p *Project) remember(ctx context.Context, study string) (subject, error) {
 	p.mu.Lock()
 	patient, ok := p.remembered[study]
 	p.mu.Unlock()
@@ -72,9 +85,12 @@ func (p *Project) Remember(ctx context.Context, study string) (deid.PatientKey, 
 			return patient, err
 		}
 	}
-	patient = deid.PatientKey{ID: found.PatientKey.ID, Issuer: found.PatientKey.Issuer, Study: study}
+	patient.PatientKey = deid.PatientKey{ID: found.PatientKey.ID, Issuer: found.PatientKey.Issuer, Study: study}
+	if patient.known, err = p.service.descriptions(ctx, found); err != nil {
+		return patient, err
+	}
 	r := record{Profile: p.Profile.Name, Study: study, Issuer: patient.Issuer, Patient: patient.ID}
-	if err := p.service.store(ctx, r, p.Cleaner.UID(study), p.Cleaner.Pseudonym(patient)); err != nil {
+	if err := p.service.store(ctx, r, p.Cleaner.UID(study), p.Cleaner.Pseudonym(patient.PatientKey)); err != nil {
 		return patient, fmt.Errorf("record the study's pseudonym, which needs a quorum of the ring: %w", err)
 	}
 	p.mu.Lock()
@@ -86,6 +102,38 @@ func (p *Project) Remember(ctx context.Context, study string) (deid.PatientKey, 
 	return patient, nil
 }
 
+// descriptions returns the attributes of a study and its patient, and those under each merged or linked ID.
+func (s *Service) descriptions(ctx context.Context, study *catalog.Study) (list []*dicom.Dataset, err error) {
+	encoded, person := [][]byte{study.PatientAttributes, study.StudyAttributes}, []catalog.PatientKey{study.PatientKey}
+	if study.PatientKey.ID == "" { // such studies belong to different people
+		person = nil
+	} else if s.cfg.Linked != nil {
+		if person, err = s.cfg.Linked(ctx, study.PatientKey); err != nil {
+			return nil, err
+		}
+	}
+	for _, key := range person {
+		former, err1 := s.cfg.Catalog.MergedKeys(ctx, key)
+		_, attributes, err2 := s.cfg.Catalog.Patient(ctx, key)
+		if err1 != nil || err2 != nil && !status.IsNotFound(err2) {
+			return nil, cmp.Or(err1, err2)
+		}
+		encoded = append(encoded, attributes)
+		for _, id := range former {
+			list = append(list, dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientID, id.ID))
+		}
+	}
+	for _, attributes := range encoded {
+		d, err := dicom.Decode(attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+		if err != nil {
+			return nil, err
+		}
+		d.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192") // as are all attributes in the catalog
+		list = append(list, d)
+	}
+	return list, nil
+}
+
 // Object remembers the study of an instance, and then de-identifies o, its open object. to is as in
 // deid.Request; empty keeps the stored syntax if possible. Errors: *deid.HeldBack, and those of
 // Remember and of deid.Cleaner.Object.
@@ -93,11 +141,11 @@ func (p *Project) Object(ctx context.Context, in *retrieve.Instance, o *retrieve
 	if in.Whose().Stray {
 		return nil, Stray()
 	}
-	patient, err := p.Remember(ctx, in.ShownIn())
+	patient, err := p.remember(ctx, in.ShownIn())
 	if err != nil {
 		return nil, err
 	}
-	return p.Cleaner.Object(ctx, o, deid.Request{From: in.TransferSyntaxUID, To: to, Patient: patient, Codecs: p.service.cfg.Codecs()})
+	return p.Cleaner.Object(ctx, o, deid.Request{From: in.TransferSyntaxUID, To: to, Patient: patient.PatientKey, Known: patient.known, Codecs: p.service.cfg.Codecs()})
 }
 
 // Stray returns the error for an instance that names another patient than its study.

@@ -34,6 +34,8 @@ const (
 	edition = 5
 	// editionUTF8 is the first edition in which every node takes replacements beyond ASCII.
 	editionUTF8 = 6
+	// editionTrusted is the first edition in which a profile can trust a device.
+	editionTrusted = 8
 	// version is that of the stored profiles and records.
 	version = 1
 
@@ -51,8 +53,10 @@ type Config struct {
 	Applied func(ctx context.Context, study string)
 	// Certain returns an error while the patient of a study is in question. It may be nil.
 	Certain func(ctx context.Context, study string) error
-	Codecs  func() pixel.Codecs
-	Rand    io.Reader
+	// Linked returns a patient and those who are linked to it. It may be nil.
+	Linked func(context.Context, catalog.PatientKey) ([]catalog.PatientKey, error)
+	Codecs func() pixel.Codecs
+	Rand   io.Reader
 }
 
 // A Service holds the profiles, their keys and the way back. It is safe for concurrent use.

@@ -96,8 +96,6 @@ type Entry struct {
 	Failed    int       `json:"failed"`
 	HeldBack  int       `json:"held_back"`
 	Problems  []Problem `json:"problems,omitempty"`
-	// Unchecked counts the de-identified images among Sent that may show text. It needs edition 6.
-	Unchecked int `json:"unchecked,omitempty"`
 	// Duplicates counts the objects among Sent that the destination had already. It needs edition 6.
 	Duplicates int `json:"duplicates,omitempty"`
 

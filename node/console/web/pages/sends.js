@@ -159,7 +159,6 @@ function objectsOf(e) {
     h("span", { class: "nowrap" }, tn(e.sent, "{{count}} of {{total}} sent", "{{count}} of {{total}} sent",
       { total: number(e.instances) })),
     e.state === "sending" && progress(t("Sending to {{to}}", { to: e.to }), e.sent / e.instances),
-    !!e.unchecked && note(tn(e.unchecked, "{{count}} image with unchecked pixels", "{{count}} images with unchecked pixels")),
     !!e.duplicates && note(tn(e.duplicates, "The destination kept its earlier copy of {{count}} object",
       "The destination kept its earlier copy of {{count}} objects")),
     missing && row(button(missing, () => showProblems(e), { kind: "small" })));

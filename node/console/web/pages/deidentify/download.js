@@ -46,14 +46,12 @@ function preview(uid, profile, signal) {
   const request = { path: { uid }, query: { profile: profile.name } };
   return load(signal, (options) => Promise.all([
     get("/api/v1/studies/{uid}/held-back", { ...options, ...request }), get("/api/v1/studies/{uid}/pseudonym", { ...options, ...request }),
-  ]), ([{ instances, held_back, unchecked }, { pseudonym }]) => {
+  ]), ([{ instances, held_back }, { pseudonym }]) => {
     const held = held_back ?? [], leaving = instances - held.length;
     return [
       facts([
         [t("Pseudonym"), h("span", { class: "mono" }, pseudonym)], [t("Retains"), retained(profile)],
         [t("Leaves unchecked"), allowed(profile)], [t("Content"), tn(leaving, "{{count}} object", "{{count}} objects")],
-        [t("Unchecked pixels"), unchecked > 0 ? tn(unchecked, "{{count}} image. Look for burned-in names.",
-          "{{count}} images. Look for burned-in names.") : t("None")],
       ]),
       held.length > 0 && heldBack(held),
       leaving > 0 && row(saveLink(t("Download ZIP"), url("/api/v1/studies/{uid}/deidentified",

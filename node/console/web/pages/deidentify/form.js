@@ -28,6 +28,7 @@ export function editProfile(was) {
   const classes = input({ value: allow.filter((word) => !allowances().some(([kind]) => kind === word)).join(", ") });
   const exceptions = listEditor("exception", was?.exceptions ?? [], exceptionEditor);
   const masks = listEditor("mask", was?.masks ?? [], maskEditor);
+  const trusted = listEditor("device", was?.trusted ?? [], deviceEditor);
   return formDialog({
     title: was ? `Profile ${was.name}` : "Add a profile", verb: was ? "Review changes" : "Add profile", wide: true,
     content: [
@@ -36,13 +37,15 @@ export function editProfile(was) {
       group("Also retain", retain.content),
       group("Exceptions", note("Name an attribute by its keyword or tag. Only a private attribute has a creator."), exceptions.content),
       group("Masks", note("A mask blanks the regions where one device writes text into images of one size."), masks.content),
+      group("Trusted devices", note("Original CT, MR and PET slices leave, and so do images whose header rules out text. ",
+        "Other images leave only with a mask, or if you have seen that their device writes no text into them."), trusted.content),
       group("Let these leave although they may identify the patient", kinds.content,
         field("SOP classes", classes, "UIDs, separated by commas.")),
     ],
     async submit() {
       const profile = {
         name: name.value, options: [dates.value, ...retain.value()].filter(Boolean), exceptions: exceptions.value(),
-        masks: masks.value(), allow: [...kinds.value(), ...classes.value.split(/[\s,]+/).filter(Boolean)],
+        masks: masks.value(), trusted: trusted.value(), allow: [...kinds.value(), ...classes.value.split(/[\s,]+/).filter(Boolean)],
       };
       return was ? confirmEdit(profile) : post("/api/v1/deidentify/profiles", profile);
     },
@@ -62,7 +65,7 @@ function confirmEdit(profile) {
         facts([
           ["Retains", retained(profile)], ["Leaves unchecked", allowed(profile)],
           ["Exceptions", profile.exceptions?.map((e) => `${e.action} ${e.attribute}`).join(", ") || "None"],
-          ["Masks", String(profile.masks?.length ?? 0)],
+          ["Masks", String(profile.masks?.length ?? 0)], ["Trusted devices", String(profile.trusted?.length ?? 0)],
         ]),
       ],
     }),
@@ -148,23 +151,35 @@ function exceptionEditor(was) {
 }
 
 /**
+ * @param {Schemas["deid.Device"]} [was]
+ * @returns {Editor<Schemas["deid.Device"]>}
+ */
+function deviceEditor(was) {
+  const [manufacturer, model, station] = [was?.manufacturer, was?.model, was?.station].map((value = "") => input({ value, size: 14 }));
+  return {
+    content: row(field("Manufacturer", manufacturer), field("Model", model), field("Station", station)),
+    value: () => ({ manufacturer: manufacturer.value.trim(), model: model.value.trim(), station: station.value.trim() }),
+  };
+}
+
+/**
  * @param {Schemas["deid.Mask"]} [was]
  * @returns {Editor<Schemas["deid.Mask"]>}
  */
 function maskEditor(was) {
-  const [manufacturer, model, station] = [was?.manufacturer, was?.model, was?.station].map((value = "") => input({ value, size: 14 }));
+  const device = deviceEditor(was);
   const [columns, rows] = [was?.columns, was?.rows].map((n) => input({ type: "number", min: 1, max: 65535, required: true, value: n ?? "" }));
   const regions = input({
     required: true, placeholder: "800x60+0+0", value: was?.regions?.map((r) => `${r.width}x${r.height}+${r.x}+${r.y}`).join(", ") ?? "",
   });
   return {
     content: [
-      row(field("Manufacturer", manufacturer), field("Model", model), field("Station", station)),
+      device.content,
       row(field("Columns", columns), field("Rows", rows)),
       field("Regions", regions, "Each as WIDTHxHEIGHT+LEFT+TOP in pixels, separated by commas."),
     ],
     value: () => ({
-      manufacturer: manufacturer.value.trim(), model: model.value.trim(), station: station.value.trim(),
+      ...device.value(),
       columns: Number(columns.value), rows: Number(rows.value), regions: regions.value.split(/[\s,]+/).filter(Boolean).map(regionOf),
     }),
   };
