@@ -139,6 +139,9 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 	if st == nil {
 		return nil
 	}
+	if isOld, err := st.isFromOldArchive(f.cfg.Catalog); isOld || err != nil {
+		return err
+	}
 	if c.Kind == catalog.ChangeRejected {
 		if is, err := f.isRestored(ctx, st, c); !is || err != nil {
 			return err

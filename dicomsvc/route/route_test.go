@@ -224,6 +224,25 @@ func TestRulesSelectNewAndGrownStudies(t *testing.T) {
 	})
 }
 
+func TestAnOldStudyOfAnotherArchiveTriggersNoRoute(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.do(setting.Archives.Key("OLD").Put(true))
+		w.add("ct", `"CT" in modalities`)
+		w.expect()
+		w.store(1, "CT", "OLD")
+		w.store(2, "CT", "CT1")
+		w.expect("ct 2")
+		w.store(1, "CT", "CT1")
+		w.expect("ct 1")
+		for age, want := range map[int64]bool{-1: true, 0: false, newWorkDays: false, newWorkDays + 1: true} {
+			st := &study{fields: map[string]any{"age_days": age}, parts: map[source]content{{sender: "OLD"}: {}}}
+			if got, err := st.isFromOldArchive(w.cat); got != want || err != nil {
+				w.Errorf("at an age of %d days: %t, %v", age, got, err)
+			}
+		}
+	})
+}
+
 func TestResultsTriggerNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.store(1, "CT", "CT1")

@@ -173,8 +173,10 @@ func (h *aeAPI) remove(c call) (none, error) {
 	if err != nil {
 		return none{}, err
 	}
-	if isBulk, _ := setting.BulkAEs.Key(title).Get(h.member.Catalog()); isBulk { // most have no mark
-		web = append(web, setting.BulkAEs.Key(title).Remove())
+	for _, mark := range []setting.Key[bool]{setting.BulkAEs.Key(title), setting.Archives.Key(title)} {
+		if isSet, _ := mark.Get(h.member.Catalog()); isSet { // most have no mark
+			web = append(web, mark.Remove())
+		}
 	}
 	if known.CharacterSet != "" {
 		key := setting.FormerCharsets.Key(title)

@@ -75,6 +75,8 @@ var (
 	// Delivered records which parts of a study an AE has, by AE/study UID. Package exchange
 	// defines the document.
 	Delivered = Family[json.RawMessage]{"delivered/", verbatim[json.RawMessage]()}
+	// Archives marks the AEs from which the ring has fetched a study, by title.
+	Archives = Family[bool]{"ae/archive/", flag}
 	// NeedsMPPS is set while a worklist entry stays open after its images have arrived.
 	NeedsMPPS = Key[bool]{"worklist/needs-mpps", flag}
 	// WorklistFrom is the interval at which another system's worklist is fetched, by AE title.

@@ -62,7 +62,8 @@ func TestStoredBytesOfTheCompressionJob(t *testing.T) {
 	stores(t, Compression, job, "compress/job", `{"since":"2026-03-01T12:00:00Z","bytes":7,"problems":{"ab":"why"}}`)
 }
 
-func TestStoredBytesOfAFormerCharset(t *testing.T) {
+func TestStoredBytesOfAnAEsHistory(t *testing.T) {
+	stores(t, Archives.Key("OLD"), true, "ae/archive/OLD", "\x01")
 	stores(t, FormerCharsets.Key("KIEV"), []FormerCharset{{"ISO_IR 144", time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)}},
 		"ae/charsets/KIEV", `[{"charset":"ISO_IR 144","until":"2026-03-01T12:00:00Z"}]`)
 }
