@@ -506,6 +506,19 @@ func TestAStudyUnderAForeignPatientIDDoesNotOpenThePatient(t *testing.T) {
 	}
 }
 
+func TestThePatientsCountsKeepToTheLimit(t *testing.T) {
+	t.Parallel()
+	a, b, client := twoSiteRing(t)
+	token := roleToken(t, client, admin.HTTPTokenRequest{Name: "b", Roles: []string{"curator"}, Sites: []string{"b"}})
+	roleStudy{"2.25.77003", southStudy.patient, southStudy.issuer, "North Hospital"}.arrive(t, a, b)
+	code, text := askWith(t, a, token, "GET", "/dicom-web/studies?includefield=00201200,00201204&PatientID="+southStudy.patient, "")
+	for _, tag := range []string{"00201200", "00201204"} {
+		if code != http.StatusOK || !strings.Contains(text, `"`+tag+`":{"vr":"IS","Value":[1]}`) {
+			t.Errorf("got %d %s, want 1 in %s", code, text, tag)
+		}
+	}
+}
+
 func TestRolesOfTheUsersOfPerformedSteps(t *testing.T) {
 	t.Parallel()
 	n, _, client := twoSiteRing(t)

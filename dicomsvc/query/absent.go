@@ -107,6 +107,13 @@ func (a *absentSearch) complete(m *catalog.Match) error {
 			continue
 		}
 		a.seen[id] = true
+		if id.Study == "" {
+			if covered, err := a.view.study(a.ctx, study.UID); err != nil {
+				return err
+			} else if !covered {
+				continue
+			}
+		}
 		d.SetStrings(dicom.InstanceAvailability, "NEARLINE")
 		if m.StudyInstanceUID != "" {
 			setCount(d, dicom.NumberOfStudyRelatedSeries, max(countIn(d, dicom.NumberOfStudyRelatedSeries), study.Series))

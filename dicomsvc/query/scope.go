@@ -2,6 +2,9 @@ package query
 
 import (
 	"context"
+	"iter"
+	"slices"
+	"strconv"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
@@ -22,6 +25,8 @@ type scope struct {
 	hidden  int              // matches that were not given: held back, or before the page asked for
 	sieve   sieve            // for a patient or a link
 	survey  *identity.Survey // made at its first use
+	counted catalog.PatientKey
+	counts  [3]int // of counted, in the order of patientCounts
 }
 
 // scopeOf returns the studies to which the roles and the view of p let it apply an action.
@@ -81,24 +86,64 @@ func (s *scope) match(ctx context.Context, m *catalog.Match) (bool, error) {
 		}
 		return covered, err
 	}
-	r, done, err := s.finder.backlog.Reader()
-	if err != nil {
-		return false, err
-	}
-	defer done()
-	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: keyPatient.tag, VR: keyPatient.vr, Values: []string{m.PatientKey.ID}}}}
-	for study, err := range r.Search(ctx, catalog.Principal{}, q) {
-		if err != nil {
-			return false, err
-		}
-		if study.PatientKey != m.PatientKey {
-			continue
-		}
-		if covered, err := s.study(ctx, study.StudyInstanceUID); covered || err != nil {
-			return covered, err
-		}
+	for _, err := range s.studiesOf(ctx, m.PatientKey) {
+		return err == nil, err
 	}
 	return false, nil
+}
+
+// studiesOf yields the covered studies of a patient.
+func (s *scope) studiesOf(ctx context.Context, patient catalog.PatientKey) iter.Seq2[*catalog.Match, error] {
+	return func(yield func(*catalog.Match, error) bool) {
+		r, done, err := s.finder.backlog.Reader()
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer done()
+		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: keyPatient.tag, VR: keyPatient.vr, Values: []string{patient.ID}}}}
+		for study, err := range r.Search(ctx, catalog.Principal{}, q) {
+			covered := false
+			if err == nil && study.PatientKey == patient {
+				covered, err = s.study(ctx, study.StudyInstanceUID)
+			}
+			if (covered || err != nil) && !yield(study, err) {
+				return
+			}
+		}
+	}
+}
+
+// patientCounts are the counts of a patient. Each of the last two is the sum of a count in studyCounts.
+var (
+	patientCounts = []dicom.Tag{dicom.NumberOfPatientRelatedStudies, dicom.NumberOfPatientRelatedSeries, dicom.NumberOfPatientRelatedInstances}
+	studyCounts   = []dicom.Tag{dicom.NumberOfStudyRelatedSeries, dicom.NumberOfStudyRelatedInstances}
+)
+
+// recount makes the counts of a match's patient leave out the studies that are not covered.
+func (s *scope) recount(ctx context.Context, m *catalog.Match) error {
+	if m.PatientKey.ID == "" || !slices.ContainsFunc(patientCounts, m.Attributes.Has) { // a study without an ID counts alone
+		return nil
+	}
+	if s.counted != m.PatientKey {
+		s.counted, s.counts = m.PatientKey, [3]int{}
+		for study, err := range s.studiesOf(ctx, m.PatientKey) {
+			if err != nil {
+				return err
+			}
+			s.counts[0]++
+			for i, tag := range studyCounts {
+				n, _ := study.Attributes.Int(tag)
+				s.counts[i+1] += n
+			}
+		}
+	}
+	for i, tag := range patientCounts {
+		if m.Attributes.Has(tag) {
+			m.Attributes.SetStrings(tag, strconv.Itoa(s.counts[i]))
+		}
+	}
+	return nil
 }
 
 // heldBack is how many matches were not shown.
@@ -116,11 +161,19 @@ func (s *scope) matches(ctx context.Context, q *catalog.Query, yield func(*catal
 		return q, yield
 	}
 	all, covered := *q, 0
-	all.Offset, all.Limit, all.Stats = 0, 0, nil
+	all.Offset, all.Limit, all.Stats, all.Keys = 0, 0, nil, slices.Clone(q.Keys)
+	for i, key := range all.Keys {
+		if slices.Contains(patientCounts, key.Tag) { // a match would tell the whole count
+			all.Keys[i].Values = nil
+		}
+	}
 	return &all, func(m *catalog.Match, err error) bool {
 		var shown bool
 		if err == nil {
 			shown, err = s.match(ctx, m)
+		}
+		if shown && err == nil && covered >= q.Offset {
+			err = s.recount(ctx, m)
 		}
 		if err != nil {
 			yield(nil, err)
