@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"osteon/dicomsvc/dicom"
 )
 
 // TestDeidentifiedExportSpeed exports one sealed study plain and de-identified in turn, and compares
@@ -18,7 +20,13 @@ func TestDeidentifiedExportSpeed(t *testing.T) {
 	n, out := r.nodes[0], filepath.Join(t.TempDir(), "out")
 	var study []instance
 	for i := range images {
-		study = append(study, noiseInstance(1, 1, i+1, speedBytes, 27))
+		in := noiseInstance(1, 1, i+1, speedBytes, 27)
+		d, err := dicom.Decode(in.data, in.syntax, dicom.Limits{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.SetStrings(dicom.ImageType, "ORIGINAL", "PRIMARY", "AXIAL")
+		study = append(study, encoded(in, d))
 	}
 	if err := storeStudy(t.Context(), n, study); err != nil {
 		t.Fatal(err)

@@ -303,7 +303,7 @@ var examples = map[string][]example{
 		{"See which routes are on, and whether a condition failed.", "osteon route list"},
 	},
 	"route set": {
-		{"Leave out old studies before a migration.", `osteon route set ct-ai --when '"CT" in modalities && age_days <= 7'`},
+		{"Leave out the older studies of imported discs.", `osteon route set ct-ai --when '"CT" in modalities && age_days <= 7'`},
 		{"Stop routing new studies.", "osteon route set ct-ai --off"},
 	},
 	"route remove": {

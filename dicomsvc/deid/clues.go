@@ -101,7 +101,6 @@ func (list *clues) addName(name string) {
 			for _, words := range studyindex.Spellings(part) {
 				whole := strings.Join(words, "")
 				list.add(nameRunesMin, whole)
-				list.add(termRunesMin, whole+"s") // folding drops the apostrophe of a possessive
 				for _, word := range words {
 					list.add(nameRunesMin+1, word)
 				}
@@ -156,6 +155,24 @@ func runesIn(phrase string) int { return utf8.RuneCountInString(phrase) - string
 // structural are the attributes without which the content of a report cannot be read.
 var structural = []dicom.Tag{dicom.ValueType, dicom.RelationshipType, dicom.GraphicType}
 
+// blank replaces the text of an element of d that has a clue. Of several defined terms it replaces only that one.
+func (w *walk) blank(d *dicom.Dataset, el *dicom.Element, vr dicom.VR, at place) {
+	if !w.gives(d, el, vr, at) {
+		return
+	}
+	whole := text(el)
+	rest := eachValue(whole, func(value string) string {
+		if w.gives(d, &dicom.Element{Tag: el.Tag, Value: []byte(value)}, vr, at) {
+			return dummyOf(vr)
+		}
+		return value
+	})
+	if vr != dicom.CS || !strings.Contains(rest, dummyOf(vr)) {
+		rest = dummyOf(vr)
+	}
+	setText(el, vr, rest)
+}
+
 // gives reports whether an element of d has a clue. Text that is too long to be read counts as having one.
 func (w *walk) gives(d *dicom.Dataset, el *dicom.Element, vr dicom.VR, at place) bool {
 	isOpaque := vr == dicom.UN
@@ -172,10 +189,13 @@ func (w *walk) gives(d *dicom.Dataset, el *dicom.Element, vr dicom.VR, at place)
 		dicom.NameCharset(decoded, cmp.Or(d.Charset(), w.charset))
 		value = decoded.String(dicom.TextValue)
 	}
-	// Short names such as Hu and Ma are also units and terms.
+	// Short names such as Hu, Ma and Ge are also units, terms and makers.
 	isTerm := isOpaque || vr == dicom.CS || at.sequence == dicom.MeasurementUnitsCodeSequence ||
-		el.Tag == dicom.RescaleType || el.Tag == dicom.CodeValue || el.Tag == dicom.CodingSchemeDesignator
+		el.Tag == dicom.Manufacturer || el.Tag == dicom.RescaleType || el.Tag == dicom.CodeValue || el.Tag == dicom.CodingSchemeDesignator
 	text := phrase(strings.ReplaceAll(value, "\x00", " "))
+	if strings.ContainsAny(value, "'’") { // folding joins O'Brien, but also the name and the s of a possessive
+		text += phrase(strings.NewReplacer("'", " ", "’", " ").Replace(value))
+	}
 	return slices.ContainsFunc(w.clues, func(clue string) bool {
 		return strings.Contains(text, clue) && (!isTerm || runesIn(clue) >= termRunesMin)
 	})

@@ -50,6 +50,17 @@ func TestAValueThatTheProfileKeepsIsNoClue(t *testing.T) {
 	}
 }
 
+func TestANameLeavesTheMakerAndOtherTermsAlone(t *testing.T) {
+	t.Parallel()
+	for _, maker := range []string{"Philips Medical Systems", "GE MEDICAL SYSTEMS"} {
+		d := ct(dicom.PatientName, "GE^PHILIP^LONG", dicom.Manufacturer, maker, dicom.ImageType, `ORIGINAL\PRIMARY\LONG`)
+		must(cleaner(Profile{}).Header(d, PatientKey{}))
+		if types := d.Strings(dicom.ImageType); d.String(dicom.Manufacturer) != maker || len(types) != 3 || types[0] != "ORIGINAL" || types[2] == "LONG" {
+			t.Errorf("got %q", encoded(d, explicit).body)
+		}
+	}
+}
+
 func code(scheme, value, meaning string) *dicom.Dataset {
 	return dicom.ItemWith(dicom.CodeValue, value, dicom.CodingSchemeDesignator, scheme, dicom.CodeMeaning, meaning)
 }

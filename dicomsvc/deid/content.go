@@ -32,7 +32,7 @@ var twins = func() map[string]dicom.Tag {
 }()
 
 // perYear has the units of age.
-var perYear = map[string]float64{"a": 1, "mo": 12, "wk": 52.18, "d": 365.25}
+var perYear = map[string]float64{"a": 1, "mo": 12, "wk": 52.18, "d": 365.25, "h": 365.25 * 24, "min": 365.25 * 24 * 60}
 
 func codeOf(d *dicom.Dataset, sequence dicom.Tag) (scheme, value string) {
 	for _, item := range dicom.ItemsOf(d, sequence) {

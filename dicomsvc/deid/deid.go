@@ -164,15 +164,16 @@ func token(sum []byte) string { return base32.StdEncoding.EncodeToString(sum[:10
 
 // Header de-identifies the header of an object in place and marks it as de-identified. A zero
 // patient means PatientOf(d). Header fails with a *HeldBack; nothing of d may leave then.
+// known is as in Request.
 //
 // Whoever sends pixels with this header takes them from Object, or checks Outcome.Masked and passes
 // compressed frames through CleanFrame. Only Object cleans a video.
-func (c *Cleaner) Header(d *dicom.Dataset, patient PatientKey) (Outcome, error) {
+func (c *Cleaner) Header(d *dicom.Dataset, patient PatientKey, known ...*dicom.Dataset) (Outcome, error) {
 	plan, err := c.judge(d)
 	if err != nil {
 		return Outcome{}, err
 	}
-	return c.header(d, patient, nil, plan)
+	return c.header(d, patient, known, plan)
 }
 
 func (c *Cleaner) header(d *dicom.Dataset, patient PatientKey, known []*dicom.Dataset, plan pixelPlan) (Outcome, error) {

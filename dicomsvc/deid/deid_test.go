@@ -239,6 +239,7 @@ func TestHoldingBack(t *testing.T) {
 		{class("2", dicom.ImageType, `ORIGINAL\PRIMARY`, dicom.BurnedInAnnotation, "yes", dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
 		{class("2", dicom.ImageType, `DERIVED\SECONDARY\SCREEN SAVE`, dicom.ManufacturerModelName, "trusted"), InPixels, ctClass},
 		{class("2", dicom.ImageType, `ORIGINAL\SECONDARY`, dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
+		{class("2", dicom.ImageType, `DERIVED\SECONDARY\DOSE_INFO`, dicom.ImageOrientationPatient, `1\0\0\0\1\0`, dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
 		{class("7", dicom.ManufacturerModelName, "trusted"), InPixels, AllowPixels},
 		{class("2", dicom.ImageType, `ORIGINAL\PRIMARY`, dicom.RecognizableVisualFeatures, "YES"), InPixels, AllowPixels},
 		{class("77.1.6", dicom.ImageType, `ORIGINAL\PRIMARY\OVERVIEW`, dicom.SpecimenLabelInImage, "NO", dicom.BurnedInAnnotation, "NO"), InPixels, AllowPixels},

@@ -3,6 +3,7 @@ package deid
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"osteon/dicomsvc/dicom"
@@ -143,11 +144,13 @@ func isLabel(d *dicom.Dataset, class string) bool {
 }
 
 // isCapture reports whether an image is a saved screen or a scan. Scanners also store their dose pages
-// as secondary slices without an orientation.
+// as secondary slices, without an orientation or in pure black and white.
 func isCapture(d *dicom.Dataset, class string) bool {
 	hasPlace := d.Has(dicom.ImageOrientationPatient) || d.Has(dicom.SharedFunctionalGroupsSequence)
-	return under(class, "7") || d.Has(dicom.ConversionType) && !under(class, "481") || is(d, dicom.ImageType, "SCREEN SAVE") ||
-		under(class, sliceClasses...) && is(d, dicom.ImageType, "SECONDARY") && !hasPlace
+	width, _ := strconv.ParseFloat(d.String(dicom.WindowWidth), 64) // zero if there is none
+	return under(class, "7") || d.Has(dicom.ConversionType) && !under(class, "481") ||
+		is(d, dicom.ImageType, "SCREEN SAVE", "PROTOCOL", "CT_SOM5 PROT", "DOSE_INFO") ||
+		under(class, sliceClasses...) && is(d, dicom.ImageType, "SECONDARY") && (!hasPlace || width == 1 && under(class, "2"))
 }
 
 // is reports whether one of the attribute's values is one of terms, apart from case.

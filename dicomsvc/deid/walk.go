@@ -45,8 +45,8 @@ func (w *walk) dataset(d *dicom.Dataset, at place) error {
 		if t == removed {
 			continue
 		}
-		if t == kept && !el.IsEmpty() && el.VR != dicom.SQ && !bytes.HasPrefix(el.Value, itemTag) && w.gives(d, &el, vr, at) {
-			setText(&el, vr, dummyOf(vr))
+		if t == kept && !el.IsEmpty() && el.VR != dicom.SQ && !bytes.HasPrefix(el.Value, itemTag) {
+			w.blank(d, &el, vr, at)
 		}
 		if err := w.element(&el, vr, t, at); err != nil {
 			return err

@@ -60,7 +60,8 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 			q, take = headers.first()
 		}
 		view := s.finder.scopeOf(c.Who, access.Query)
-		if view != nil && q.Offset > 0 && q.Level > catalog.LevelStudy && c.Study != "" {
+		isCount := func(key catalog.Key) bool { return slices.Contains(patientCounts, key.Tag) }
+		if view != nil && q.Offset > 0 && q.Level > catalog.LevelStudy && c.Study != "" && !slices.ContainsFunc(q.Keys, isCount) {
 			// A view covers a study as a whole, so the catalog can find the page by itself.
 			if covered, err := view.study(ctx, c.Study); covered && err == nil {
 				_, failed := view.withholds(ctx, c.Study, piece{series: "*"}) // which fills view.sieve

@@ -232,6 +232,8 @@ func TestAnOldStudyOfAnotherArchiveTriggersNoRoute(t *testing.T) {
 		w.store(1, "CT", "OLD")
 		w.store(2, "CT", "CT1")
 		w.expect("ct 2")
+		w.store(1, "SR", "RIS")
+		w.expect()
 		w.store(1, "CT", "CT1")
 		w.expect("ct 1")
 		for age, want := range map[int64]bool{-1: true, 0: false, newWorkDays: false, newWorkDays + 1: true} {

@@ -70,20 +70,22 @@ func (st *study) content(keep func(source) bool) (c content) {
 
 func (st *study) all() content { return st.content(func(source) bool { return true }) }
 
-// isFromOldArchive reports whether all of an old study came from archives that the ring fetches from.
-// A recent one is new work, because scanners may still send to such an archive.
-func (st *study) isFromOldArchive(settings setting.Source) (bool, error) {
+// isFromOldArchive reports whether an old study came from an archive that the ring fetches from, and has got
+// no acquired image from elsewhere. A recent one is new work, because scanners may still send to such an archive.
+func (st *study) isFromOldArchive(settings setting.Source) (isCopied bool, _ error) {
 	if age := st.fields["age_days"].(int64); age >= 0 && age <= newWorkDays {
 		return false, nil
 	}
 	for from := range st.parts {
-		if _, err := setting.Archives.Key(from.sender).Get(settings); errors.Is(err, catalog.ErrNotFound) {
-			return false, nil
-		} else if err != nil {
+		isArchive, err := setting.Archives.Key(from.sender).Get(settings)
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return false, err
+		} else if !isArchive && !from.isDerived {
+			return false, nil
 		}
+		isCopied = isCopied || isArchive
 	}
-	return true, nil
+	return isCopied, nil
 }
 
 // lists collects the distinct values of the fields that are lists.

@@ -80,7 +80,7 @@ func (d *deidentified) entryOf(ctx context.Context, p catalog.Principal, in *ret
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%x %x %x %q", d.link.Salt, d.profile, in.Revision(), patient))
 	return d.links.caches.Load().entries.Load(ctx, listingLimits, key, func() (*entry, int, error) {
-		e, err := d.newEntry(ctx, p, in, patient, key)
+		e, err := d.newEntry(ctx, p, in, key)
 		if _, held := errors.AsType[*deid.HeldBack](err); held {
 			return &entry{heldBack: true}, entryBytes, nil
 		} else if err != nil {
@@ -90,13 +90,13 @@ func (d *deidentified) entryOf(ctx context.Context, p catalog.Principal, in *ret
 	})
 }
 
-func (d *deidentified) newEntry(ctx context.Context, p catalog.Principal, in *retrieve.Instance, patient deid.PatientKey, key digest) (*entry, error) {
+func (d *deidentified) newEntry(ctx context.Context, p catalog.Principal, in *retrieve.Instance, key digest) (*entry, error) {
 	cleaner := d.project.Cleaner
 	header, err := d.links.cfg.Archive.Source().Header(ctx, in, dicom.LeanLimits)
 	if err != nil {
 		return nil, err
 	}
-	outcome, err := cleaner.Header(header, patient)
+	outcome, err := d.project.Header(ctx, in, header)
 	if err != nil {
 		return nil, err
 	}

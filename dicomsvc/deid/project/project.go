@@ -134,6 +134,15 @@ func (s *Service) descriptions(ctx context.Context, study *catalog.Study) (list 
 	return list, nil
 }
 
+// Header is Object for the header alone, which it changes. See deid.Cleaner.Header.
+func (p *Project) Header(ctx context.Context, in *retrieve.Instance, header *dicom.Dataset) (deid.Outcome, error) {
+	patient, err := p.remember(ctx, in.ShownIn())
+	if err != nil {
+		return deid.Outcome{}, err
+	}
+	return p.Cleaner.Header(header, patient.PatientKey, patient.known...)
+}
+
 // Object remembers the study of an instance, and then de-identifies o, its open object. to is as in
 // deid.Request; empty keeps the stored syntax if possible. Errors: *deid.HeldBack, and those of
 // Remember and of deid.Cleaner.Object.

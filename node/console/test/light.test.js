@@ -41,6 +41,7 @@ const [enhanced] = add("4.1", "MR", "Enhanced", {
 });
 add("2", "CT", "Unnumbered", ...[3, 1, 2].map((place) => ({
   ...greyImage({ grey: () => 40 * place }), ...sagittal, "00200013": ["IS", ""], "00200032": ds(-place, 0, 0),
+  "00080008": ["CS", "ORIGINAL\\PRIMARY\\AXIAL"],
 })));
 const slide = (flavour, side, image) => ({
   ...greyImage(image), "00080008": ["CS", `ORIGINAL\\PRIMARY\\${flavour}\\NONE`], "00209311": ["CS", "TILED_FULL"],
