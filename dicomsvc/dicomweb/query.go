@@ -98,18 +98,18 @@ func parseSearch(t target, params []parameter) (*searchQuery, *problem) {
 	return q, nil
 }
 
-// wantHeaders makes keys of the attributes to include that only the headers of instances have.
+// wantHeaders makes keys of the attributes to include that a search returns only for a key: the counts
+// of a patient, and what only the headers of instances have.
 func (q *searchQuery) wantHeaders() {
-	if q.query.Level != dicomsvc.LevelImage {
-		return
-	}
-	if q.all { // the catalog has some of these only until the study is sealed
+	isOfImages := q.query.Level == dicomsvc.LevelImage
+	if q.all && isOfImages { // the catalog has some of these only until the study is sealed
 		for _, tag := range dicom.IndexedAttributes(int(dicomsvc.LevelImage)) {
 			q.include[tag] = true
 		}
 	}
 	for tag := range q.include {
-		if query.InHeaders(tag) && !slices.ContainsFunc(q.query.Keys, func(k dicomsvc.Key) bool { return k.Tag == tag }) {
+		needsKey := isOfImages && query.InHeaders(tag) || strings.HasPrefix(tag.Keyword(), "NumberOfPatientRelated")
+		if needsKey && !slices.ContainsFunc(q.query.Keys, func(k dicomsvc.Key) bool { return k.Tag == tag }) {
 			q.query.Keys = append(q.query.Keys, dicomsvc.Key{Tag: tag, VR: dicom.VROf(tag)})
 		}
 	}
