@@ -43,7 +43,10 @@ func exportedFiles(t *testing.T, path string) map[string][]byte {
 func TestExportDeidentified(t *testing.T) {
 	t.Parallel()
 	r, dir := startRing(t, 1, 2), t.TempDir()
-	ct := noiseInstance(7654, 1, 1, 4096, 1)
+	slice := func(series int) instance {
+		return encodedWith(noiseInstance(7654, series, 1, 4096, 1), dicom.ImageType, "ORIGINAL")
+	}
+	ct := slice(1)
 	d := new(dicom.Dataset)
 	report := instance{class: "1.2.840.10008.5.1.4.1.1.104.1", study: ct.study, series: ct.study + ".9", uid: ct.study + ".9.1", syntax: ct.syntax}
 	for tag, value := range map[dicom.Tag]string{
@@ -54,7 +57,7 @@ func TestExportDeidentified(t *testing.T) {
 	}
 	d.Set(dicom.Element{Tag: dicom.EncapsulatedDocument, VR: dicom.OB, Value: []byte("%PDF-1.4")})
 	report.data, _ = d.Encode(nil, report.syntax)
-	for _, in := range []instance{ct, noiseInstance(7654, 2, 1, 4096, 1), report} {
+	for _, in := range []instance{ct, slice(2), report} {
 		r.mustStore(r.nodes[0], in)
 	}
 	r.awaitStudy(r.nodes[0], ct.study)

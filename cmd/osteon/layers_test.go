@@ -491,16 +491,21 @@ func TestWorkRecordsAreBuiltInTheLayer(t *testing.T) {
 // them, so the type of such a list is allowed.
 func builtRecords(file *ast.File) (found []token.Pos) {
 	commands := []string{"catalog.PutWork", "catalog.PutRecord", "catalog.WrapRecord", "catalog.CarryRecord"}
+	asked := map[ast.Expr]bool{}
 	ast.Inspect(file, func(n ast.Node) bool {
 		built := false
 		switch n := n.(type) {
 		case *ast.ArrayType:
 			return false
+		case *ast.CaseClause: // a type switch only reads
+			for _, e := range n.List {
+				asked[e] = true
+			}
 		case *ast.CompositeLit:
 			list, ok := n.Type.(*ast.ArrayType)
 			built = ok && contains(commands, types.ExprString(list.Elt))
 		case *ast.SelectorExpr:
-			built = contains(commands, types.ExprString(n))
+			built = contains(commands, types.ExprString(n)) && !asked[n]
 		case *ast.CallExpr:
 			method, ok := n.Fun.(*ast.SelectorExpr)
 			built = ok && method.Sel.Name == "Removal" && len(n.Args) == 0

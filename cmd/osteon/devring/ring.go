@@ -274,6 +274,9 @@ func (r *devRing) config(id, dir string) (config.Config, error) {
 	cfg.Log.Level = r.cmd.Level
 	cfg.Survive = place.Survive(r.cmd.Survive)
 	cfg.AEs = nil
+	if r.openConsole || r.cmd.Demo != "" { // the demo compares bytes, also those of two people with one ID
+		cfg.AEs = []config.AE{{Title: demoAET, From: []string{"127.0.0.1"}, KeepForeignIDs: true}}
+	}
 	for _, ae := range r.cmd.AE {
 		title, address, ok := strings.Cut(ae, "=")
 		if !ok {
