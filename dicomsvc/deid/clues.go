@@ -93,7 +93,10 @@ func (list *clues) add(runesMin int, text string) {
 	}
 }
 
-// addName adds the family, given and middle names in all their spellings, and their longer words.
+func isNumber(word string) bool { return strings.Trim(word, " 0123456789") == "" }
+
+// addName adds the family, given and middle names in all their spellings, and their longer words. A name with
+// a number, such as LUNG-01-0003, is the code of a trial, and counts only as a whole.
 func (list *clues) addName(name string) {
 	for group := range strings.SplitSeq(name, "=") {
 		parts := append(strings.Split(group, "^"), "", "")[:3]
@@ -101,6 +104,9 @@ func (list *clues) addName(name string) {
 			for _, words := range studyindex.Spellings(part) {
 				whole := strings.Join(words, "")
 				list.add(nameRunesMin, whole)
+				if slices.ContainsFunc(words, isNumber) {
+					continue
+				}
 				for _, word := range words {
 					list.add(nameRunesMin+1, word)
 				}

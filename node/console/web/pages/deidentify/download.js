@@ -18,6 +18,9 @@ import { allowed, retained } from "./words.js";
 
 const heldShownMax = 20;
 
+/** @type {(text: string) => HTMLElement} the node's own words, which name a SOP class or an admin's next step */
+const english = (text) => h("span", { lang: "en", translate: "no" }, text);
+
 /**
  * @param {string} uid
  * @returns {HTMLElement}
@@ -69,8 +72,8 @@ function heldBack(held) {
     table(t("Held-back objects"), held.slice(0, heldShownMax), [
       { title: t("Series", { context: "single" }), cell: (o) => String(o.series_number) },
       { title: t("Instance"), cell: (o) => String(o.instance_number) },
-      { title: t("Kind"), cell: (o) => o.kind },
-      { title: t("Reason"), cell: (o) => sentence(o.reason) },
+      { title: t("Kind"), cell: (o) => english(o.kind) },
+      { title: t("Reason"), cell: (o) => [t("It may identify the patient."), " ", english(sentence(o.reason))] },
     ]),
     held.length > heldShownMax && h("p", null,
       t("These are the first {{max}}. HELDBACK.TXT in the ZIP lists all.", { max: heldShownMax })));
