@@ -48,6 +48,7 @@ func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Princi
 		default:
 			if part, isPart := errors.AsType[verdict.Verdict](err); isPart {
 				c.verdict.Add(part)
+				err = withStatus(http.StatusServiceUnavailable, err)
 			}
 			out.warn()
 			writeAdminError(w, r, err)

@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/erasure/place"
 	"osteon/node/nodetest"
 )
 
@@ -358,7 +359,13 @@ func (w *world) reject() *study {
 	it := w.newItem(s)
 	w.tell("A blurred image, %s, is added to %s and rejected.", it.token, s)
 	w.store(it, s.said, s.typed)
-	w.do(root, "POST /studies/"+s.uid+"/reject", object{"series": it.series, "code": "113037", "reason": "blurred"})
+	a := w.ask(root, "POST /api/v1/studies/"+s.uid+"/reject", object{"series": it.series, "code": "113037", "reason": "blurred"})
+	// A dead node and a stolen one may both hold more of the series.
+	isInDoubt := a.code == http.StatusServiceUnavailable && strings.Contains(a.text, "only the images that are here") &&
+		len(where(w.desk.Node().Topology(), func(n place.Node) bool { return n.Data && !n.Live })) > 1
+	if a.code >= 300 && !isInDoubt {
+		fail("a proper request is refused", "the rejection: %d %s", a.code, a.text)
+	}
 	it.rejected = true
 	return s
 }
