@@ -39,7 +39,16 @@ func TestAFHIRPollFollowsEveryChange(t *testing.T) {
 	change("/corrections", `{"kind":"study move","study":"2.25.88.2","to":"B^^^NORTH","new":true,"values":{"PatientName":"Other^Olga"},"why":"test"}`)
 	poll("2").want(t, map[string]string{"entry.0.resource.subject.reference": "Patient/B..NORTH"})
 	f.finds(t, f.token, map[string]string{"Patient?_lastUpdated=gt" + before: "B..NORTH"})
+	hasLeft := func(patient string) {
+		t.Helper()
+		f.get(t, f.token, "ImagingStudy?patient="+patient+"&_lastUpdated=gt"+before, 200).want(t, map[string]string{
+			"entry.0.resource.id": "2.25.88.2", "entry.0.resource.status": "entered-in-error", "entry.0.resource.subject.reference": "Patient/" + patient,
+		})
+	}
+	hasLeft("P-1..NORTH")
+	before = since
 	change("/corrections/2/undo", `{"why":"test"}`)
+	hasLeft("B..NORTH")
 	poll("2").want(t, map[string]string{"entry.0.resource.subject.reference": "Patient/P-1..NORTH"})
 	before = since
 	change("/studies/2.25.88.3/reject", `{"code":"113037"}`)

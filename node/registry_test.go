@@ -181,3 +181,14 @@ func TestHTTPTokensOfTheRing(t *testing.T) {
 		t.Errorf("revoked twice: %v", err)
 	}
 }
+
+func TestAnAEThatLeavesTheFileKeepsItsCharacterSet(t *testing.T) {
+	t.Parallel()
+	n, _ := registryNode(t, func(c *config.Config) { c.AEs = []config.AE{{Title: "OLD", CharacterSet: "ISO_IR 144"}} })
+	without := n.cfg
+	without.AEs = nil
+	await(t, "the character set is known without the AE", func() bool {
+		r := auth.NewRegistry(registryConfig(without, n.env, n.Catalog()))
+		return access.Directory{AE: r.AE, Former: r.FormerCharsets}.Charset(&catalog.Instance{CallingAE: "OLD", ReceivedAt: time.Now()}) == "ISO_IR 144"
+	})
+}

@@ -222,3 +222,22 @@ func TestAnotherRingGetsNoPrefix(t *testing.T) {
 		t.Error("the other ring has stored the study under a prefix")
 	}
 }
+
+func TestADeletionDoesNotGiveAnIDToAnotherPerson(t *testing.T) {
+	t.Parallel()
+	c := newEmptyClinic(t)
+	people := []string{"6002 EAST ELM^RALF 19800808 M", "6002 WEST ASH^ROSA 19430506 F", "6002 EAST ELM^RALF 19800808 M"}
+	for i, who := range people {
+		c.examine(i+1, who)
+	}
+	for range 2 {
+		for i, want := range map[int]string{1: "XWEST-6002", 2: "6002"} {
+			got, err := find(t.Context(), c.node, "STUDY", map[dicom.Tag]string{dicom.StudyInstanceUID: examOf(t, i+1, people[i]).study, dicom.PatientID: ""})
+			if err != nil || len(got) != 1 || got[0].String(dicom.PatientID) != want {
+				t.Fatalf("%s does not leave as %s: %v, %v", people[i], want, got, err)
+			}
+		}
+		c.run("study", "move", examOf(t, 1, people[0]).study, "--patient", "7^^^EAST", "--new", "--set", "PatientName=OAK^OLAF", "--reason", "test")
+	}
+	c.says("patient show 7^^^EAST", "OAK")
+}

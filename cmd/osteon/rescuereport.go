@@ -76,7 +76,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{r.IssuerUnknown, "instances have no issuer in this backup of an earlier release; those that name none got the issuer that their sender has now"},
 		{len(r.KeptApart), "studies got an issuer UNKNOWN-..., because another patient has their ID; report.json lists them, and osteon patient merge corrects them"},
 		{r.Further, "instances are further versions of a UID, and are not in --out"},
-		{r.NotWritten, "of the rejected images and further versions were not written; to keep them, repeat with --rejected DIR, and keep DIR out of any other archive"},
+		{r.NotWritten, "rejected images, further versions or reports in question were not written; to keep them, repeat with --rejected DIR, and keep DIR out of any other archive"},
 		{r.Deleted, "instances were skipped because they had been deleted"},
 		{r.UnderDeletedUIDs, "instances in newer packs were skipped because the backup lists their UIDs as deleted; if they were readmitted, rescue with a newer backup"},
 		{r.DeletedSince, "of the rescued instances were deleted after this backup was written; to leave them out, rescue with a newer backup"},

@@ -261,6 +261,21 @@ func TestACorrectionTriggersNoOtherRoute(t *testing.T) {
 	})
 }
 
+func TestACorrectionLeavesOutTheImagesWhoseSendWasCancelled(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		ai, id := w.routed(`"when":"true"`)
+		ai.set(func() { ai.down = true })
+		w.store("CT", study, 3, 3)
+		w.stabilize(study)
+		w.await(id, func(e dispatch.Entry) bool { return e.Tries > 0 && e.State == dispatch.Waiting })
+		w.wantChanged(1)(w.queue().Cancel(w.Context(), officer, dispatch.Filter{Route: "ai"}))
+		ai.set(func() { ai.down = false })
+		w.giveAway(study)
+		w.await(id, is(dispatch.Sent))
+		w.wantReceived(ai, 4)
+	})
+}
+
 func TestAnOpenEntryIsCheckedAgainstItsRoute(t *testing.T) {
 	t.Parallel()
 	for why, change := range map[string]string{"is off": `{"on":false}`, "another profile": `{"profile":"basic"}`, "no longer meets": `{"when":"false"}`} {

@@ -68,6 +68,11 @@ func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
 	if ended {
 		e.Has = t.holdings()
 	}
+	for i, in := range t.all {
+		if at := in.Located().Instance.ReceivedAt; ended && e.Route != "" && e.Declined.IsZero() && t.marked(i) && at.After(e.Newest) && t.queue.FollowsChanges() {
+			e.Newest = at
+		}
+	}
 	return changed
 }
 
@@ -265,7 +270,9 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 
 // routable reports whether a route may send an instance. It never goes back to where it came from.
 func (t *transfer) routable(in *retrieve.Instance) bool {
-	if t.began.Kind == "" && in.Located().Instance.CallingAE == t.began.To {
+	e, stored := &t.began, in.Located().Instance
+	isDeclined := stored.StudyInstanceUID == e.Study && stored.ReceivedAt.After(e.Newest) && stored.ReceivedAt.Before(e.Declined)
+	if isDeclined || e.Kind == "" && stored.CallingAE == e.To {
 		return false
 	}
 	return t.cfg.Skip == nil || !t.cfg.Skip(in)

@@ -1,6 +1,8 @@
 package fhir
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -44,14 +46,23 @@ func (q *request) eachWithdrawn(c criteria, uids selection[string], visit func(m
 		return false, err
 	}
 	reach := q.cfg.Archive.Queries().Reach(q.who, access.Query)
+	departed, err := q.departures(patients, since)
+	if err != nil {
+		return false, err
+	}
+	emptied = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(emptied, maps.Keys(departed)))))
 	for _, uid := range slices.DeleteFunc(emptied, func(uid string) bool { return !uids.has(uid) }) {
-		w, err := q.withdrawn(uid, patients)
+		w, err := q.withdrawn(uid, patients, departed[uid])
 		if err != nil {
 			return false, err
 		} else if w == nil || !c.admits("status", systemStudyStatus, w.status) {
 			continue
 		}
-		if covered, err := reach.Covers(q.ctx, uid); err != nil {
+		covered, err := reach.Covers(q.ctx, uid)
+		if w.hasLeft {
+			covered, err = q.sees(w.patient)
+		}
+		if err != nil {
 			return false, err
 		} else if covered && !visit(match{
 			sortKey: func(param string) string { return map[string]string{paramID.name: uid}[param] },
@@ -69,10 +80,48 @@ type withdrawal struct {
 	study, status string
 	patient       catalog.PatientKey
 	updated       time.Time
+	hasLeft       bool // it is another patient's now
 }
 
-// withdrawn returns nil unless a study is one of the patients', and shows the caller nothing.
-func (q *request) withdrawn(uid string, patients selection[catalog.PatientKey]) (*withdrawal, error) {
+// departures returns the studies that a move or its undoing may have taken from some patients since a time.
+func (q *request) departures(patients selection[catalog.PatientKey], since time.Time) (map[string]*withdrawal, error) {
+	found, r := map[string]*withdrawal{}, q.cfg.Archive.Ring().Records().Reader()
+	for _, patient := range patients.members {
+		ids := []catalog.PatientKey{patient} // grows by those who were merged into her
+		for i := 0; i < len(ids); i++ {
+			named, err1 := catalog.CorrectionsNaming(q.ctx, r, ids[i])
+			left, err2 := catalog.MovesFrom(q.ctx, r, ids[i])
+			for _, c := range append(named, left...) {
+				if c.Kind == catalog.MergePatient && c.To == ids[i] && !c.Undone() && !slices.Contains(ids, c.Patient) {
+					ids = append(ids, c.Patient)
+				} else if c.Kind == catalog.MoveStudy {
+					found[c.Study] = &withdrawal{study: c.Study, status: "entered-in-error", patient: patient, hasLeft: true}
+				}
+			}
+			if err := cmp.Or(err1, err2); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for uid, w := range found {
+		made, err := catalog.CorrectionsNaming(q.ctx, r, catalog.PatientKey{}, uid)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range made {
+			if at := cmp.Or(c.UndoneAt, c.At); c.Kind == catalog.MoveStudy && at.After(w.updated) {
+				w.updated = at
+			}
+		}
+		if w.updated.Before(since) {
+			delete(found, uid)
+		}
+	}
+	return found, nil
+}
+
+// withdrawn returns nil unless a study is one of the patients' and shows the caller nothing, or has left them.
+func (q *request) withdrawn(uid string, patients selection[catalog.PatientKey], departure *withdrawal) (*withdrawal, error) {
 	cat, done, err := q.cfg.Archive.Backlog().ReaderOf(q.ctx, backlog.OutlineOf(uid))
 	if err != nil {
 		return nil, err
@@ -81,7 +130,9 @@ func (q *request) withdrawn(uid string, patients selection[catalog.PatientKey]) 
 	study, err := q.cfg.Archive.Guard().Reader(cat, q.who).Study(q.ctx, uid)
 	if status.IsNotFound(err) {
 		return nil, nil
-	} else if err != nil || study.Instances > 0 || !patients.has(study.PatientKey) {
+	} else if err == nil && !patients.has(study.PatientKey) {
+		return departure, nil
+	} else if err != nil || study.Instances > 0 {
 		return nil, err
 	}
 	w := &withdrawal{study: uid, status: "entered-in-error", patient: study.PatientKey}

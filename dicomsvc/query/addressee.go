@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"osteon/dicomsvc/backlog"
@@ -16,6 +17,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // idRunesMax is the length of the VR LO, which holds a Patient ID.
@@ -23,6 +25,9 @@ const idRunesMax = 64
 
 // idHashBytes is the length of the hash that stands for an issuer and an ID that do not fit.
 const idHashBytes = 16
+
+// markTimeout is how long a reader waits for the ring to note who came first under an ID.
+const markTimeout = time.Second
 
 // defaultPrefix begins a foreign ID for a device that has no prefix of its own.
 const defaultPrefix = "X"
@@ -172,8 +177,20 @@ func (a *Addressee) patientFor(ctx context.Context, study string, whose catalog.
 	return catalog.PatientKey{ID: a.prefixed(from), Issuer: from.Issuer}, true, nil
 }
 
-// cameAfter reports whether the first study of a patient came after that of another one.
+// cameAfter reports whether the first study of a patient came after that of another one. The ring keeps
+// the first answer, because devices have filed by it, and a deletion must not turn it round.
 func (a *Addressee) cameAfter(ctx context.Context, study string, patient, other catalog.PatientKey) (bool, error) {
+	cfg := a.finder.service
+	mark := func(later, first catalog.PatientKey) setting.Key[bool] {
+		sum := cfg.Catalog.UIDHash(catalog.StableText("%q %q %q", later.ID, later.Issuer, first.Issuer))
+		return setting.CameLater.Key(hex.EncodeToString(sum[:idHashBytes]))
+	}
+	later, first := mark(patient, other), mark(other, patient)
+	for _, m := range []setting.Key[bool]{later, first} {
+		if isSet, _ := m.Get(cfg.Catalog); isSet { // a pair that is new has none
+			return m.Name() == later.Name(), nil
+		}
+	}
 	r, done, err := a.finder.backlog.ReaderOf(ctx, backlog.OutlineOf(study))
 	if err != nil {
 		return false, err
@@ -181,9 +198,18 @@ func (a *Addressee) cameAfter(ctx context.Context, study string, patient, other 
 	defer done()
 	own, err1 := r.Claims(ctx, patient)
 	others, err2 := r.Claims(ctx, other)
-	return !slices.ContainsFunc(own, func(c catalog.Claim) bool {
+	isFirst := slices.ContainsFunc(own, func(c catalog.Claim) bool {
 		return !slices.ContainsFunc(others, func(o catalog.Claim) bool { return !o.First.After(c.First) })
-	}), cmp.Or(err1, err2)
+	})
+	if err = cmp.Or(err1, err2); err == nil && len(own) > 0 && len(others) > 0 && cfg.Ring.Standing().IsPlain() {
+		if isFirst {
+			later = first
+		}
+		ctx, cancel := context.WithTimeout(ctx, markTimeout)
+		defer cancel()
+		_ = cfg.Ring.Propose(ctx, later.Put(true)) // the next reader tries again
+	}
+	return !isFirst, err
 }
 
 // Widen makes a query for one Patient ID find the foreign patients who leave under that ID. The

@@ -26,6 +26,7 @@ type Finder struct {
 	source     *retrieve.Source
 	sites      siteCache
 	identities *identity.Service // New sets it; it may be nil
+	service    *Config           // New sets it
 
 	elsewhere atomic.Pointer[Elsewhere] // see Service.ReadThrough
 }

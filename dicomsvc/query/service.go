@@ -40,5 +40,6 @@ func New(cfg Config) *Service {
 	if cfg.Identities != nil {
 		cfg.Finder.identities = cfg.Identities
 	}
+	cfg.Finder.service = &cfg
 	return &Service{cfg: cfg, finder: cfg.Finder}
 }

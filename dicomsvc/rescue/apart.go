@@ -17,6 +17,10 @@ import (
 // versionsDir is the folder in Config.Rejected for the versions of an instance that were not served.
 const versionsDir = "versions"
 
+// questionedDir is the folder in Config.Rejected for reports that may be about another patient. A new
+// archive does not know that question, and would show them to the patient.
+const questionedDir = "in-question"
+
 // formerRejectedDir is the folder in Config.Out to which release 1.0.0 wrote rejected instances.
 const formerRejectedDir = "rejected"
 

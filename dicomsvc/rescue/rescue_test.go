@@ -77,6 +77,7 @@ type version struct {
 	// stored is the container that holds data; nil: data is stored plain.
 	stored  []byte
 	arrived time.Time
+	class   string // if it is no CT image
 }
 
 func newVersion(uid string, seed uint64, size int) version {
@@ -131,7 +132,7 @@ func (b *bones) seal(study string, versions ...version) PackEntry {
 				return err
 			}
 			if _, err := m.Add(erasure.ManifestInstance{
-				Version: v.id, SOPInstanceUID: v.uid, SOPClassUID: ctClass, SeriesInstanceUID: study + ".1", TransferSyntaxUID: syntax,
+				Version: v.id, SOPInstanceUID: v.uid, SOPClassUID: cmp.Or(v.class, ctClass), SeriesInstanceUID: study + ".1", TransferSyntaxUID: syntax,
 				Digest: digest, Offset: at, Size: int64(len(v.data)), PixelOffset: int64(len(v.data)), Stored: int64(len(v.stored)),
 				Provenance: erasure.Provenance{At: v.arrived},
 			}, nil); err != nil {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -22,11 +23,12 @@ type suspects struct {
 	lastMove    map[string][16]byte
 	check       map[string]bool // true for a conflict
 	uncorrected map[string]bool
+	reports     map[string]bool // a report of the study may be about another patient
 	renamed     renamings
 }
 
 func newSuspects() suspects {
-	return suspects{map[[2]string]person{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}, newRenamings()}
+	return suspects{map[[2]string]person{}, map[string][16]byte{}, map[string]bool{}, map[string]bool{}, map[string]bool{}, newRenamings()}
 }
 
 // rule knows no placeholders of the hospital, because a rescue may have no catalog.
@@ -64,8 +66,15 @@ func (s suspects) decided(c catalog.Command) {
 	case catalog.CarryRecord:
 		if study := questions.StudyWithMovedReport(c.Record); study != "" {
 			s.note(study, true)
+			s.reports[study] = true
 		}
 	}
+}
+
+// isInQuestion reports whether an object of a study may describe images that went to another patient.
+func (s suspects) isInQuestion(study, class string) bool {
+	name := dicom.SOPClassName(class)
+	return s.reports[study] && !strings.Contains(name, "Image") && !strings.Contains(name, "Waveform")
 }
 
 func (s suspects) report(r *Report) {

@@ -129,10 +129,12 @@ func TestTheReportNamesStudiesWhoseMoveIsUnconfirmed(t *testing.T) {
 	}
 }
 
-func TestTheReportNamesStudiesWhoseReportMayBeAStrangers(t *testing.T) {
+func TestAReportThatMayBeAStrangersIsSetApart(t *testing.T) {
 	t.Parallel()
 	b := newBones(t)
-	b.seal("1.2", newVersion("1.2.1.1", 1, 10))
+	report := newVersion("1.2.1.2", 2, 10)
+	report.class = "1.2.840.10008.5.1.4.1.1.88.33"
+	b.seal("1.2", newVersion("1.2.1.1", 1, 10), report)
 	for _, rest := range []string{`"study":"1.2"`, `"study":"1.3","answer":"keep"`} {
 		b.decisions = append(b.decisions, catalog.CarryRecord{Record: catalog.WorkRecord{
 			Kind: catalog.WorkDoubt, Key: "moved-report-1", Number: 1, Body: []byte(`{"version":1,"kind":"moved-report",` + rest + `}`),
@@ -140,5 +142,10 @@ func TestTheReportNamesStudiesWhoseReportMayBeAStrangers(t *testing.T) {
 	}
 	if got := b.rescue(b.dirs...); !slices.Equal(got.PatientConflicts, []string{"1.2"}) {
 		t.Errorf("got %v", got)
+	}
+	for path, want := range map[string]bool{"out/1.2/1.2.1/1.2.1.1.dcm": true, "out/1.2/1.2.1/1.2.1.2.dcm": false, "apart/in-question/1.2/1.2.1/1.2.1.2.dcm": true} {
+		if exists(b.fs, path) != want {
+			t.Errorf("%s is there: %v", path, !want)
+		}
 	}
 }

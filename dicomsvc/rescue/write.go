@@ -130,8 +130,11 @@ func (r *run) save(ctx context.Context, in *erasure.ManifestInstance, out leavin
 	isTaken := func(path string) bool { return exists(fs, path) && !isOwn(path) }
 	folder, path := reasonWords[out.rejected], fs.PathJoin(r.cfg.Out, name)
 	isServed, isKnown := r.served(ctx, in)
+	if folder == "" && r.suspects.isInQuestion(out.study, in.SOPClassUID) && !r.cfg.Original {
+		folder = questionedDir
+	}
 	switch {
-	case out.rejected != 0:
+	case folder != "":
 		err = r.setApart(name, fs.PathJoin(folder, name))
 		if path = fs.PathJoin(r.cfg.Rejected, folder, name); r.cfg.Rejected != "" && isTaken(path) {
 			path = fs.PathJoin(r.cfg.Rejected, folder, beside)
@@ -154,7 +157,7 @@ func (r *run) save(ctx context.Context, in *erasure.ManifestInstance, out leavin
 		r.report.Further++
 	}
 	if isShown = folder == ""; !isShown && r.cfg.Rejected == "" {
-		if r.report.NotWritten++; r.mayHaveShown(ctx, in, out.rejected, isKnown) {
+		if r.report.NotWritten++; folder == questionedDir || r.mayHaveShown(ctx, in, out.rejected, isKnown) {
 			r.report.NotWrittenInDoubt++
 		}
 		return false, false, nil

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -35,6 +37,7 @@ type Registry struct {
 	log         *slog.Logger
 	people      People // nil until UsePeople
 	emergencies emergencies
+	isNoted     atomic.Bool // NoteCharsets has succeeded
 
 	launches func(catalog.Principal) *Launch // nil until UseLaunches
 
@@ -144,6 +147,17 @@ func (r *Registry) read() (*book, error) {
 		}
 		b.former[e.ID], _ = e.Value() // one damaged value must not lock every caller out
 	}
+	for e, err := range setting.ListedCharsets.Each(context.Background(), r.catalog) {
+		if err != nil {
+			return b, err
+		}
+		if r.lax {
+			e.ID = strings.ToUpper(e.ID)
+		}
+		if b.aes[e.ID] == nil {
+			b.former[e.ID] = append(b.former[e.ID], setting.FormerCharset{Charset: string(e.Stored), Until: time.Unix(math.MaxUint32, 0)})
+		}
+	}
 	cas, err := r.catalog.CAs(context.Background())
 	if err != nil {
 		return b, err
@@ -196,6 +210,18 @@ func (r *Registry) FormerCharsets(title string) []setting.FormerCharset {
 		title = strings.ToUpper(title)
 	}
 	return r.current().former[title]
+}
+
+// NoteCharsets tells the ring the character sets of the AEs in this node's configuration.
+func (r *Registry) NoteCharsets(ctx context.Context, propose func(context.Context, catalog.Command) error) (err error) {
+	for _, ae := range r.file {
+		key := setting.ListedCharsets.Key(ae.Title)
+		if was, _ := key.Get(r.catalog); ae.CharacterSet != "" && was != ae.CharacterSet && !r.isNoted.Load() {
+			err = errors.Join(err, propose(ctx, key.Put(ae.CharacterSet)))
+		}
+	}
+	r.isNoted.Store(err == nil) // once, because another node's file may disagree
+	return err
 }
 
 // mayCallFrom reports whether an address is among those of the AE. A network that cannot be read lets nobody in.

@@ -39,8 +39,8 @@ func keyPatientCorrections(p PatientKey) []byte {
 	return appendKeyString(keyCorrectionsOf(correctionsOfPatient, p.ID), p.Issuer)
 }
 
-func (s *state) keyMovesFrom(p PatientKey) []byte {
-	hash := s.sealed.keys.hash(string(appendPatientTarget(nil, p)))
+func (x *sealedIndex) keyMovesFrom(p PatientKey) []byte {
+	hash := x.keys.hash(string(appendPatientTarget(nil, p)))
 	return append(keyCorrections(correctionsAwayFrom), hash[:8]...)
 }
 
@@ -129,18 +129,18 @@ func (s *state) indexCorrection(r *CorrectionRecord) error {
 		if err != nil {
 			return err
 		}
-		s.mark(r.keyIn(s.keyMovesFrom(asked)))
+		s.mark(r.keyIn(s.sealed.keyMovesFrom(asked)))
 	}
 	study, err := s.study(cmp.Or(r.stored, r.Study))
 	if study == nil && r.Kind == MoveSeries && !r.Undone() { // indexMoves sees only moved studies
-		s.mark(r.keyIn(s.keyMovesFrom(PatientKey{})))
+		s.mark(r.keyIn(s.sealed.keyMovesFrom(PatientKey{})))
 	}
 	if study == nil || err != nil {
 		return err
 	}
 	was, _, err := s.rulings().received(study, true)
 	if err == nil && was.patient.ID != "" {
-		s.mark(r.keyIn(s.keyMovesFrom(was.patient)))
+		s.mark(r.keyIn(s.sealed.keyMovesFrom(was.patient)))
 	}
 	return err
 }
@@ -158,7 +158,7 @@ func (s *state) indexMoves(study string, received PatientKey) error {
 	moves, err2 := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, study))
 	for _, r := range moves {
 		if !r.Undone() && (r.Kind == MoveStudy || r.Kind == MoveSeries) {
-			s.mark(r.keyIn(s.keyMovesFrom(received)))
+			s.mark(r.keyIn(s.sealed.keyMovesFrom(received)))
 		}
 	}
 	return firstError(err1, err2)
@@ -184,9 +184,9 @@ func (s *state) correctionsIn(lists ...[]byte) (found []*CorrectionRecord, _ err
 
 // correctionsAbout returns the corrections that the erasure of some patients may have to empty.
 func (s *state) correctionsAbout(patients []PatientKey) ([]*CorrectionRecord, error) {
-	lists := [][]byte{s.keyMovesFrom(PatientKey{})}
+	lists := [][]byte{s.sealed.keyMovesFrom(PatientKey{})}
 	for _, p := range patients {
-		lists = append(lists, keyPatientCorrections(p), s.keyMovesFrom(p))
+		lists = append(lists, keyPatientCorrections(p), s.sealed.keyMovesFrom(p))
 	}
 	own, err1 := s.correctionsIn(lists...)
 	lists = nil
@@ -202,7 +202,7 @@ func (s *state) correctionsAbout(patients []PatientKey) ([]*CorrectionRecord, er
 // forgetMovesFrom takes an erased patient out of the index. A move stays listed while stored
 // originals still name the patient, so that a later erasure reports them too.
 func (s *state) forgetMovesFrom(p PatientKey) error {
-	list := s.keyMovesFrom(p)
+	list := s.sealed.keyMovesFrom(p)
 	moves, err := rowsWith(s, list, s.rulings().indexed)
 	for _, r := range moves {
 		if named, err := s.tookFrom(r, map[PatientKey]bool{p: true}); err != nil {

@@ -188,3 +188,12 @@ func inOrder(list []*CorrectionRecord) []*CorrectionRecord {
 	slices.SortStableFunc(list, func(a, b *CorrectionRecord) int { return cmp.Compare(a.Number, b.Number) })
 	return slices.CompactFunc(list, func(a, b *CorrectionRecord) bool { return a.ID == b.ID })
 }
+
+// MovesFrom returns the moves of studies and series that came under a patient's ID, by number.
+func MovesFrom(ctx context.Context, r *Reader, patient PatientKey) (found []*CorrectionRecord, err error) {
+	err = r.read(ctx, func(v *view) error {
+		found, err = v.correctionsIn(v.sealed.keyMovesFrom(patient))
+		return err
+	})
+	return found, err
+}

@@ -11,3 +11,7 @@ type FormerCharset struct {
 	Charset string    `json:"charset"`
 	Until   time.Time `json:"until"`
 }
+
+// ListedCharsets holds the character sets that the nodes' configuration files last gave to their AEs, by
+// title. A file can lose an AE without the ring's knowledge.
+var ListedCharsets = Family[string]{"ae/listed-charset/", verbatim[string]()}

@@ -16,3 +16,7 @@ var (
 	// negative in a ring that was made from the backup of an earlier rule. That ring checks them as they arrive.
 	IdentityRule = Key[int]{"identity/rule", record[int]()}
 )
+
+// CameLater has a keyed hash for each two patients of different issuers under one ID. It says which
+// of them a device without an issuer gets under another ID.
+var CameLater = Family[bool]{"identity/later/", flag}

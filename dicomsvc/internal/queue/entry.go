@@ -117,6 +117,10 @@ type Entry struct {
 	// route's receiver has followed a rejection. Such an entry sends nothing. Both need edition 8.
 	Held     bool `json:"held,omitempty"`
 	Rejected bool `json:"rejected,omitempty"`
+	// A cancellation at Declined covers the instances that arrived after Newest, which is the last one
+	// that the route had delivered. A correction leaves those out. Both need edition 8.
+	Newest   time.Time `json:"newest,omitzero"`
+	Declined time.Time `json:"declined,omitzero"`
 	// Node is the node that began the last attempt of an ordered entry.
 	Node []byte `json:"node,omitempty"`
 	// Awaits lists the tokens of the answers that the destination still owes. Denied is the reason of

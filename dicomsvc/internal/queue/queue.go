@@ -174,6 +174,9 @@ func (e *Entry) nextRound(asked Entry, now time.Time) {
 	e.Local = asked.Local
 	isOpen := e.Waits() || e.State == Failed
 	e.Corrected, e.OnlyCorrected = asked.Corrected || isOpen && e.Corrected, asked.Corrected && (!isOpen || e.OnlyCorrected)
+	if !e.OnlyCorrected {
+		e.Declined = time.Time{}
+	}
 	e.renewFollowWait()
 	if asked.By != "" && e.AwaitsRest() { // the destination may have lost the part, so the user's send starts from nothing
 		e.Has, e.Marks, e.Queued = nil, nil, now
@@ -273,7 +276,9 @@ func (q *Queue) Cancel(ctx context.Context, ids []string) (int, error) {
 func (q *Queue) CancelFor(ctx context.Context, ids []string, why string) (int, error) {
 	return q.edit(ctx, ids, func(_ int, e *Entry) bool {
 		open := e.Waits() || e.State == Failed
-		e.end(Cancelled, q.now())
+		if e.end(Cancelled, q.now()); !e.Newest.IsZero() && !e.OnlyCorrected {
+			e.Declined = e.Ended
+		}
 		e.Error = cmp.Or(why, e.Error)
 		return open
 	})
