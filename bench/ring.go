@@ -368,6 +368,7 @@ func (r *Ring) join(ctx context.Context, id, site string, settings map[string]an
 		return fmt.Errorf("join %s: %w: %s", id, err, bytes.TrimSpace(out))
 	}
 	cmd := exec.Command(r.cfg.Binary, append([]string{"serve"}, flags...)...)
+	cmd.Env = append(os.Environ(), "OSTEON_TRIAL=true") // as the nodes of osteon dev
 	if err := r.launch(cmd, n.Dir+".log"); err != nil {
 		return err
 	}

@@ -10,8 +10,6 @@ USER 10001:10001
 ENV OSTEON_DIR=/data/node
 # osteon import unpacks archives into an encrypted temporary file, and only the volume is writable.
 ENV TMPDIR=/data
-# A node that this image creates requires HTTP tokens on loopback too. An existing volume keeps its behaviour.
-ENV OSTEON_NEW_NODE_HTTP_AUTH=true
 VOLUME /data
 EXPOSE 7400/udp 7400/tcp 11112/tcp 8104/tcp 2575/tcp
 ENTRYPOINT ["/osteon"]

@@ -6,7 +6,6 @@ link:                          # the mesh between nodes: one port, UDP and TCP, 
   listen: 0.0.0.0:7400
   advertise: HOST.hospital.example:7400   # where the other nodes find this one
 
-promiscuous: false             # only registered AEs may call, also on loopback
 
 dimse:
   listen: 0.0.0.0:11112        # plain DICOM; AEs that may call are registered with: osteon ae add
@@ -20,7 +19,6 @@ dimse:
 
 http:                          # DICOMweb, /healthz, /readyz, /metrics
   listen: 127.0.0.1:8104
-  auth: true                   # callers on this machine need a token too (osteon token create --http); health probes need none
   # listen: 0.0.0.0:8443       # anything but loopback needs TLS
   # tls_cert: /etc/osteon/http.crt   # or "ring" without a key: the ring issues the certificate
   # tls_key: /etc/osteon/http.key

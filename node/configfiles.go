@@ -35,6 +35,9 @@ func CheckMachine(c *config.Config) (warnings []string, err error) {
 	var k configCheck
 	k.files(c)
 	k.ports(c)
+	if c.HTTP.Auth != nil && !*c.HTTP.Auth && c.RequiresToken() {
+		k.warn("http.auth", "false has no effect, because every caller needs a name; give each program a token with osteon token create --http")
+	}
 	return k.warnings, errors.Join(k.faults...)
 }
 

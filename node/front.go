@@ -1,11 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
+	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/fhir"
 	"osteon/erasure/place"
 	"osteon/node/auth"
@@ -20,7 +23,7 @@ import (
 // registryConfig picks the settings that say who may call.
 func registryConfig(cfg config.Config, env config.Env, cat *catalog.Catalog) auth.RegistryConfig {
 	return auth.RegistryConfig{
-		Catalog: cat, AEs: cfg.AEs, Tokens: cfg.HTTP.Tokens, Promiscuous: cfg.AllowsUnknownAEs(), LaxTitles: cfg.DIMSE.LaxTitles,
+		Catalog: cat, AEs: cfg.AEs, Tokens: cfg.HTTP.Tokens, Promiscuous: cfg.AllowsUnknownAEs(), Trial: cfg.HTTP.Trial, LaxTitles: cfg.DIMSE.LaxTitles,
 		Now: env.Now, Log: env.Log,
 	}
 }
@@ -54,7 +57,7 @@ func (n *Node) openServers() (err error) {
 	n.registry.UseLinks(n.transfer.Links.Scope)
 	n.servers, err = listen.Open(listen.Config{
 		Dir: cfg.Dir, DIMSE: cfg.DIMSE, HTTP: cfg.HTTP, HL7: cfg.HL7, Codec: cfg.Codec, Proxies: cfg.Proxies, Issuer: cfg.Issuer,
-		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
+		Names: names, StrictCalled: cfg.ChecksCalledTitle(),
 		Archive: n.archive, Registry: n.registry, Users: n.users, People: n.people, Dialer: n.dialer, Certificate: n.dimseCert,
 		Issued: n.issued, Hosts: hosts, Advertise: cfg.Link.Advertise, Languages: n.languages,
 		Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
@@ -80,4 +83,20 @@ func (n *Node) openServers() (err error) {
 	})
 	n.servers.Handle(n.openAdmin())
 	return nil
+}
+
+// registryJobs keep the ring's records of devices and tokens true.
+func (n *Node) registryJobs() []cluster.Job {
+	ring := n.archive.Ring()
+	jobs := []cluster.Job{{Name: "correct the dates of tokens", Every: 10 * time.Minute, Step: func(ctx context.Context) error {
+		if !ring.Leads() {
+			return nil
+		}
+		return n.registry.SetBack(ctx, ring.Time, func(c ...catalog.Command) error { return n.member.Do(ctx, n.member.System(), c...) })
+	}}}
+	if slices.ContainsFunc(n.cfg.AEs, func(ae config.AE) bool { return ae.CharacterSet != "" }) {
+		note := func(ctx context.Context) error { return n.registry.NoteCharsets(ctx, ring.Propose) }
+		jobs = append(jobs, cluster.Job{Name: "note the character sets of listed AEs", First: time.Second, Every: time.Minute, Step: note})
+	}
+	return jobs
 }

@@ -11,6 +11,7 @@ func (n *Node) newReporter() *health.Reporter {
 	a := n.archive
 	return health.New(health.Config{
 		Member: n.member, AETitle: n.cfg.DIMSE.AET, LinkAddress: n.cfg.Link.Advertise, Trial: n.cfg.HTTP.Trial,
+		PlainKey: n.cfg.RootKey.Plain, CACovers: n.cfg.CA.Covers,
 		BackedUp: n.backups.Written, ProveEvery: time.Duration(n.cfg.Drill.Interval()), LinkBulk: n.cfg.Link.Bulk,
 		Ready: n.Ready, Storing: n.storing, Following: n.follower.Status,
 		Policy: n.policy, Assessor: n.assessor, Driller: n.driller, Disks: n.disks, Keys: n.keys,

@@ -17,7 +17,7 @@ type InitRequest struct {
 	// Backup, when set, is a key table in plaintext: the new ring decides as that one did.
 	Backup io.Reader
 	// Escrow turns on the automatic key backup, for a new recovery key. RecoveryKey is the file to
-	// save that key to; the default is RecoveryKeyFile beside the root key.
+	// save that key to. If it is empty, the key is only returned.
 	Escrow      bool
 	RecoveryKey string
 }
@@ -31,8 +31,10 @@ type InitResult struct {
 	RootKey string       `json:"root_key"`
 	// RootKeyNote says what the root key file does not protect against.
 	RootKeyNote string `json:"root_key_note"`
-	// RecoveryKey is the file with the recovery key, if Init made one. RecoveryKeyNote says what to do with it.
+	// RecoveryKey is the file with the recovery key. Without such a file, RecoveryKeyText is the only copy
+	// of the key. RecoveryKeyNote says what to do with either.
 	RecoveryKey     string `json:"recovery_key,omitempty"`
+	RecoveryKeyText string `json:"recovery_key_text,omitempty"`
 	RecoveryKeyNote string `json:"recovery_key_note,omitempty"`
 	// Restored is set where there was a backup.
 	Restored *keys.Restored `json:"restored,omitempty"`
@@ -51,9 +53,9 @@ func Init(ctx context.Context, cfg config.Config, env config.Env, req InitReques
 	result := InitResult{
 		Ring: self.Ring, Node: self.Node, Name: self.Name, Site: self.Site,
 		RootKey: member.RootKeyPath(env.FS, cfg.Dir), RootKeyNote: member.NoteOnRootKey(cfg),
-		Restored: from.Restored(), RecoveryKey: from.RecoveryKey(),
+		Restored: from.Restored(), RecoveryKey: req.RecoveryKey, RecoveryKeyText: from.RecoveryKey(),
 	}
-	if result.RecoveryKey != "" {
+	if result.RecoveryKey+result.RecoveryKeyText != "" {
 		result.RecoveryKeyNote = keys.RecoveryKeyNote
 	}
 	return result, nil

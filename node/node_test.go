@@ -29,7 +29,7 @@ func testConfig(t *testing.T, dir string) config.Config {
 	t.Helper()
 	cfg := config.Config{Dir: dir}
 	cfg.DIMSE.Listen, cfg.HTTP.Listen = "127.0.0.1:0", "127.0.0.1:0"
-	cfg.Link.Listen = linkAddress(t)
+	cfg.Link.Listen, cfg.HTTP.Trial = linkAddress(t), true // as in osteon dev
 	cfg.Fill()
 	return cfg
 }

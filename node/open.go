@@ -70,6 +70,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 		}
 		return nil, errors.Join(m.Mend(err), n.audit.store.Close(), m.Close())
 	}
+	n.registry.UseOwners(n.archive.Ring().OwnerGone)
 	n.backups = n.newBackups()
 	n.restorer = n.newRestorer()
 	n.duties = safety.NewDuties(safety.DutiesConfig{

@@ -9,7 +9,6 @@ import (
 
 	"osteon/node/admin"
 	"osteon/node/config"
-	"osteon/node/health"
 	"osteon/node/people"
 	"osteon/node/role"
 )
@@ -61,9 +60,6 @@ func TestSignInOverHTTP(t *testing.T) {
 		if _, body := askHTTP(t, n, "GET", "/api/v1/whoami", "Authorization", "Bearer "+credential); !strings.Contains(body, shown) {
 			t.Errorf("whoami answers %s, want %s", body, shown)
 		}
-	}
-	if got := accessHealth(t, n, "http auth"); got != health.HealthGood {
-		t.Errorf("with a user, the check of HTTP says %q", got)
 	}
 
 	wrong, wrongBody := postLogin(t, n, `{"user":"alice","password":"wrong horse"}`)

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/workflow"
 	"osteon/node/admin"
+	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -73,12 +72,7 @@ func (n *Node) serve(ctx context.Context, stallMax time.Duration) error {
 	limits := &line.Keeper{Member: n.member, Scheduler: n.scheduler, Now: n.env.Now}
 	loops.Go(func() { limits.Run(run) })
 	loops.Go(func() { n.member.Jobs().Run(run, nil, statistics.Job(n.member.Catalog()), n.api.Desk().Job()) })
-	if slices.ContainsFunc(n.cfg.AEs, func(ae config.AE) bool { return ae.CharacterSet != "" }) {
-		note := func(ctx context.Context) error { return n.registry.NoteCharsets(ctx, n.archive.Ring().Propose) }
-		loops.Go(func() {
-			n.member.Jobs().Run(run, nil, cluster.Job{Name: "note the character sets of listed AEs", First: time.Second, Every: 10 * time.Second, Step: note})
-		})
-	}
+	loops.Go(func() { n.member.Jobs().Run(run, nil, n.registryJobs()...) })
 	tenure := cluster.Until(run, n.member.Tenure()) // for work that a node must stop once it is left behind
 	loops.Go(func() { n.follower.Run(tenure, n.archive, n.hospital.Inbox()) })
 	loops.Go(func() {

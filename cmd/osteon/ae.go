@@ -40,7 +40,7 @@ type aeFlags struct {
 	Title      string   `arg:"" help:"AE title of the device: 1 to 16 characters, case-sensitive."`
 	Address    []string `help:"Address at which the device listens. Repeat for fallback addresses, which are tried in order. Without an address, nothing can be sent to the device." placeholder:"HOST:PORT"`
 	From       []string `help:"IP addresses or networks (CIDR) from which the device may connect, separated by commas, or any. Default for a new device: the IP addresses in --address." placeholder:"NETWORK"`
-	Allow      []string `help:"Services that the device may use: store, query, retrieve, commitment, worklist, mpps. Add quality to let it see images that were rejected for quality, and links to let its queries follow patient links. Default: all except these two." values:"store,query,retrieve,commitment,worklist,mpps,quality,links" placeholder:"SERVICE"`
+	Allow      []string `help:"Services that the device may use: store, query, retrieve, commitment, worklist, mpps. Add quality to let it see images that were rejected for quality, and links to let its queries follow patient links. Default: store, commitment, worklist and mpps." values:"store,query,retrieve,commitment,worklist,mpps,quality,links" placeholder:"SERVICE"`
 	Alias      []string `help:"Another AE title by which the device may call this ring, such as the title of your previous archive." placeholder:"TITLE"`
 	Issuer     string   `help:"Issuer of Patient ID (0010,0021) to assume when the device sends none."`
 	Commitment string   `help:"Address to which the device's Storage Commitment reports are sent. Default: the --address." placeholder:"HOST:PORT"`

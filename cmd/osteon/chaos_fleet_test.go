@@ -35,6 +35,7 @@ type fleet struct {
 
 // fleetNode is one node of a fleet.
 type fleetNode struct {
+	isTrial bool // it admits callers without a name, as in osteon dev
 	*testNode
 	host *host
 	// cgroup is where the node's process is put before it begins; empty: where this one is.
@@ -119,6 +120,7 @@ func (f *fleet) enrolConfig(s seat) {
 		s.configure(&cfg, h)
 		m.DIMSE = cfg.DIMSE.Listen
 	}
+	m.isTrial = cfg.HTTP.Auth == nil
 	raw, err := yaml.Marshal(cfg)
 	if err != nil {
 		f.t.Fatal(err)
@@ -156,7 +158,7 @@ func (f *fleet) startMember(m *fleetNode) {
 		args = append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, m.cgroup}, args...)
 	}
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, cleanEnv()
+	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, append(cleanEnv(), fmt.Sprint(devring.TrialVariable, "=", m.isTrial))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	started := make(chan error, 1)
 	f.wait.Add(1)

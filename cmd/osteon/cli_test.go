@@ -27,7 +27,6 @@ import (
 	"osteon/node/admin"
 	"osteon/node/config"
 	"osteon/node/health"
-	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/node/safety"
 )
@@ -37,7 +36,7 @@ var update = flag.Bool("update", false, "write the golden files of JSON outputs 
 // volatile are the keys whose values differ from run to run; golden files keep only that they are there.
 var volatile = []string{
 	"ring", "node", "pack", "uptime", "applied", "commit", "address", "dimse", "http", "link", "dir",
-	"root_key", "recovery_key", "free_bytes", "token", "expires", "go", "revision", "time", "version", "advertise", "listen",
+	"root_key", "recovery_key_text", "free_bytes", "token", "expires", "go", "revision", "time", "version", "advertise", "listen",
 	"first", "last", "kept_since", "ms", "created", "created_by",
 	"stored_bytes", "shard_bytes", // they depend on zstd's output and on the manifest's times
 }
@@ -490,9 +489,6 @@ func TestCommandsOnOneNode(t *testing.T) {
 	at := func(args ...string) ran { return osteon(t, append(args, "--dir", a.Dir)...) }
 	made := osteon(t, append([]string{"init", "--name", "a1", "--site", "a", "--json"}, a.flags()...)...)
 	golden(t, "init", made.out)
-	if err := os.Remove(filepath.Join(a.Dir, keys.RecoveryKeyFile)); err != nil { // as init advises
-		t.Fatal(err)
-	}
 	if again := osteon(t, append([]string{"init"}, a.flags()...)...); again.code != exitUsage || !strings.Contains(again.err, "a node is here already") {
 		t.Errorf("init again: exit code %d: %s", again.code, again.err)
 	}

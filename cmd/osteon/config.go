@@ -25,7 +25,7 @@ type listenFlags struct {
 	DIMSE     string `name:"dimse" help:"Address at which to accept DICOM connections: HOST:PORT, or off." env:"OSTEON_DIMSE" placeholder:"ADDR"`
 	AET       string `name:"aet" help:"AE title by which devices call this node." env:"OSTEON_AET"`
 	HTTP      string `name:"http" help:"Address at which to accept HTTP and DICOMweb requests: HOST:PORT, or off." env:"OSTEON_HTTP" placeholder:"ADDR"`
-	HTTPAuth  string `name:"http-auth" help:"Whether HTTP callers on this machine need a token too: true or false." values:"true,false" env:"OSTEON_HTTP_AUTH" placeholder:"BOOL"`
+	HTTPAuth  string `name:"http-auth" hidden:"" help:"Has no effect: every HTTP caller needs a token or a sign-in." values:"true,false" env:"OSTEON_HTTP_AUTH" placeholder:"BOOL"`
 	HL7       string `name:"hl7" help:"Address at which to accept HL7 messages over MLLP: HOST:PORT, or off." env:"OSTEON_HL7" placeholder:"ADDR"`
 	Link      string `name:"link" help:"UDP address at which to accept connections from other nodes: HOST:PORT." env:"OSTEON_LINK" placeholder:"ADDR"`
 	Advertise string `name:"advertise" help:"Address at which other nodes reach this node, if it differs from --link: HOST:PORT." env:"OSTEON_ADVERTISE" placeholder:"ADDR"`
@@ -75,9 +75,6 @@ func (f listenFlags) apply(cfg *config.Config) (faults []string) {
 	return faults
 }
 
-// newNodeAuthVariable has no setting in the file. The container image and the chart set it.
-const newNodeAuthVariable = "OSTEON_NEW_NODE_HTTP_AUTH"
-
 func applyVariables(cfg *config.Config) (faults []string) {
 	read := func(name string) (on bool) {
 		if value := os.Getenv(name); value != "" {
@@ -88,7 +85,7 @@ func applyVariables(cfg *config.Config) (faults []string) {
 		}
 		return on
 	}
-	cfg.HTTP.AuthForNewNode, cfg.HTTP.Trial = read(newNodeAuthVariable), read(devring.TrialVariable)
+	cfg.HTTP.Trial = read(devring.TrialVariable)
 	cfg.HL7.AnySender = cfg.HTTP.Trial
 	cfg.HTTP.Demo = cfg.HTTP.Trial && read(devring.DemoVariable)
 	return faults

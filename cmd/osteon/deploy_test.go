@@ -51,16 +51,8 @@ func TestOneFileHoldsTheVersion(t *testing.T) {
 // A new installation from the package, the image or the chart requires a token on loopback too.
 func TestNewInstallationsRequireAToken(t *testing.T) {
 	cfg, _ := checkConfigText(t, readPage(t, "deploy/osteon.yaml"))
-	if cfg.HTTP.Auth == nil || !*cfg.HTTP.Auth || cfg.Promiscuous == nil || *cfg.Promiscuous {
+	if !cfg.RequiresToken() || cfg.AllowsUnknownAEs() {
 		t.Error("deploy/osteon.yaml lets unknown callers in on loopback")
-	}
-	for file, line := range map[string]string{
-		"deploy/Dockerfile":                      "ENV " + newNodeAuthVariable + "=true",
-		"deploy/helm/osteon/templates/_node.tpl": "{name: " + newNodeAuthVariable + `, value: "true"}`,
-	} {
-		if !strings.Contains(readPage(t, file), line) {
-			t.Errorf("%s lacks %s", file, line)
-		}
 	}
 }
 

@@ -47,7 +47,7 @@ var examples = map[string][]example{
 	"setup": {
 		{"Create a ring on this machine, as root.", "osteon setup --host pacs1.example.org --site north"},
 		{"Add this machine to a ring. The console gives the whole line.", "osteon setup --host pacs2.example.org --join @token.txt"},
-		{"Try a node without root or the package.", "osteon setup --host localhost --dir trial"},
+		{"Try a node without root or the package.", "osteon setup --host localhost --dir trial --plain-key"},
 	},
 	"ca export": {
 		{"Print the CA's certificate in PEM form.", "osteon ca export"},
@@ -138,7 +138,7 @@ var examples = map[string][]example{
 		{"Make a rejected study visible again.", "osteon study restore 2.25.1234567"},
 	},
 	"study delete": {
-		{"Permanently delete a study that was rejected.", `osteon study delete 2.25.1234567 --reason "test images"`},
+		{"Delete a study that was rejected.", `osteon study delete 2.25.1234567 --reason "test images"`},
 	},
 	"study readmit": {
 		{"Accept a deleted study that was sent again.", "osteon study readmit 2.25.1234567"},
@@ -256,7 +256,7 @@ var examples = map[string][]example{
 
 	"ae add": {
 		{"Register a scanner that may store images and read the worklist.", "osteon ae add CT1 --from 10.0.5.21 --allow store,worklist"},
-		{"Register a workstation that also receives images by C-MOVE.", "osteon ae add VIEWER1 --address 10.0.5.40:11112"},
+		{"Register a workstation that also receives images by C-MOVE.", "osteon ae add VIEWER1 --address 10.0.5.40:11112 --allow query,retrieve"},
 		{"Register another archive that speaks DICOMweb.", "osteon ae add OLDWEB --dicomweb https://pacs.example.org/dicom-web"},
 	},
 	"ae set": {

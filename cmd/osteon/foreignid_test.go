@@ -26,7 +26,7 @@ func newTwoHospitals(t *testing.T) (c *clinic, files []instance) {
 		c.examine(i+1, who)
 		files = append(files, examOf(t, i+1, who))
 	}
-	c.does("patient link 6001^^^EAST 6002^^^WEST --reason one", "ae add TEST --from 127.0.0.1 --issuer EAST")
+	c.does("patient link 6001^^^EAST 6002^^^WEST --reason one", "ae add TEST --allow store,query,retrieve --from 127.0.0.1 --issuer EAST")
 	for i := range files {
 		var err error
 		if files[i].data, err = get(t.Context(), c.node, files[i]); err != nil {
@@ -161,15 +161,15 @@ func TestTwoPeopleDoNotLeaveUnderOneID(t *testing.T) {
 		{"6003 - OAK^OLAF 19550607 M", "--issuer EAST"}, {"6003 - OAK^OLAF 19550607 M", ""},
 		{"6004 - FIR^FRITZ 19610203 M", "--issuer EAST"}, {"6004 - YEW^YVONNE 19990909 F", ""},
 	} {
-		c.does("ae add TEST --from 127.0.0.1 --replace " + e[1])
+		c.does("ae add TEST --allow store,query,retrieve --from 127.0.0.1 --replace " + e[1])
 		c.examine(i+1, e[0])
 		files = append(files, examOf(t, i+1, e[0]))
 	}
 	for _, tt := range []struct{ setup, want string }{
 		{"ae add EASTCT --from 10.1.0.1 --issuer EAST", "6002/EAST XWEST-6002/WEST 6003/EAST 6003/ XEAST-6004/EAST 6004/"},
 		{"ae add WESTCT --from 10.2.0.1 --issuer WEST", "XEAST-6002/EAST XWEST-6002/WEST 6003/EAST 6003/ XEAST-6004/EAST 6004/"},
-		{"ae add TEST --from 127.0.0.1 --replace --issuer EAST", "6002/ XWEST-6002/WEST 6003/ 6003/ 6004/ X-6004/"},
-		{"ae add TEST --from 127.0.0.1 --replace --keep-foreign-ids", "6002/ 6002/ 6003/ 6003/ 6004/ 6004/"},
+		{"ae add TEST --allow store,query,retrieve --from 127.0.0.1 --replace --issuer EAST", "6002/ XWEST-6002/WEST 6003/ 6003/ 6004/ X-6004/"},
+		{"ae add TEST --allow store,query,retrieve --from 127.0.0.1 --replace --keep-foreign-ids", "6002/ 6002/ 6003/ 6003/ 6004/ 6004/"},
 	} {
 		c.does(tt.setup)
 		var got []string

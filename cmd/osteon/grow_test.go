@@ -130,7 +130,7 @@ func (s *served) serve(t testing.TB) {
 	t.Helper()
 	s.stderr, s.ended = new(bytes.Buffer), make(chan error, 1)
 	s.process = exec.Command(osteonBinary(t), append([]string{"serve"}, s.flags()...)...)
-	s.process.Env, s.process.Stderr = cleanEnv(), s.stderr
+	s.process.Env, s.process.Stderr = append(cleanEnv(), devring.TrialVariable+"=true"), s.stderr
 	s.process.SysProcAttr = tiedTo(syscall.SIGKILL)
 	release, err := startTied(s.process)
 	if err != nil {

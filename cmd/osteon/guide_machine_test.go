@@ -76,6 +76,7 @@ func (w *guideWorld) shell(line string) (out string, code int) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), ringPatience)
 	defer cancel()
 	system := w.machine.system
+	line = strings.ReplaceAll(line, "osteon setup ", "osteon setup --plain-key ") // the answer of an admin without a TPM
 	cmd := exec.CommandContext(ctx, "nsenter", "--target", fmt.Sprint(system.pid), "--mount", "--net", "--pid",
 		"chroot", system.root, "sh", "-c", "umask 022; cd "+guideHome+" || exit\n"+line)
 	cmd.Env, cmd.WaitDelay = w.env, time.Second

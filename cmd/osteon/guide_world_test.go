@@ -130,7 +130,7 @@ func (w *guideWorld) arrange(verb, rest string) {
 func (w *guideWorld) createRing() {
 	line := findExamples(readPage(w.t, "docs/guide/first-ring.md"))[0].line
 	w.must(strings.NewReplacer("pacs1.", w.machine.ID+".", "north", "a").Replace(line))
-	w.must("osteon ae add TEST --from " + w.peers.address)
+	w.must("osteon ae add TEST --allow store,query,retrieve,worklist --from " + w.peers.address)
 }
 
 // store sends an image. A busy machine may miss ack.wait, so only a run that judges time minds a refusal.

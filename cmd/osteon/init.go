@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
+	"strings"
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node"
 	"osteon/node/config"
+	"osteon/node/keys"
 	"osteon/node/member"
 )
 
@@ -20,8 +23,29 @@ type initCmd struct {
 	Site    string `help:"Site (data centre) of this node." default:"a"`
 	Survive string `help:"Failure that stored studies must survive: node, site, site+node or two-sites. Default: the strongest level that the ring can meet."`
 
-	SaveRecoveryKey string `help:"File to save the recovery key to, which opens the automatic key backups. Default: recovery.key beside root.key; move it off the machine afterwards." type:"path" placeholder:"FILE"`
+	recoveryKeyFlag
 	onceFlag
+}
+
+type recoveryKeyFlag struct {
+	SaveRecoveryKey string `help:"File to save a new ring's recovery key to, which opens the automatic backups. Keep it off the machine. Default: the key is shown once." type:"path" placeholder:"FILE"`
+}
+
+// checkOutside refuses a file in the node's directory. A thief would find it there beside the backup.
+func (f recoveryKeyFlag) checkOutside(dir string) error {
+	if dir, _ = filepath.Abs(dir); f.SaveRecoveryKey != "" && isBelow(f.SaveRecoveryKey, dir) {
+		return fmt.Errorf("%w: --save-recovery-key names a file in the node's directory; choose another place, such as a removable disk", term.ErrUsage)
+	}
+	return nil
+}
+
+// printRecoveryKey prints the file with a new recovery key, or else the key itself.
+func printRecoveryKey(w io.Writer, file, text string) {
+	if file != "" {
+		fmt.Fprintf(w, "Recovery key: %s\n  %s\n", file, keys.RecoveryKeyNote)
+	} else if text != "" {
+		fmt.Fprintf(w, "\nThis is the recovery key. It is shown only now, so save these lines as a file:\n\n%s\n\n%s\n\n", strings.TrimSpace(text), keys.RecoveryKeyNote)
+	}
 }
 
 // onceFlag lets containers give init or join at every start.
@@ -54,6 +78,9 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	if err != nil {
 		return fmt.Errorf("%w: --site: %w", term.ErrUsage, err)
 	}
+	if err := c.checkOutside(cfg.Dir); err != nil {
+		return err
+	}
 	if err := g.prepareDir(cfg); err != nil {
 		return err
 	}
@@ -68,9 +95,7 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 		fmt.Fprintf(w, "Created ring %s.\nThis is node %s at site %s. Its data is in %s.\n", result.Ring, result.Name, result.Site, cfg.Dir)
 		printRestored(w, result.Restored)
 		fmt.Fprintf(w, "Root key: %s\n  %s\n", result.RootKey, result.RootKeyNote)
-		if result.RecoveryKey != "" {
-			fmt.Fprintf(w, "Recovery key: %s\n  %s\n", result.RecoveryKey, result.RecoveryKeyNote)
-		} else {
+		if printRecoveryKey(w, result.RecoveryKey, result.RecoveryKeyText); result.RecoveryKeyNote == "" {
 			fmt.Fprintln(w, "The automatic key backup is on. The old ring's recovery key or identity opens it.")
 		}
 		serve, at := g.next(c.listenFlags)

@@ -116,7 +116,7 @@ func (l *lab) install(file string) {
 	}
 	l.each(func(g *guest) { g.addDisk("disk1", labDisk1) })
 	first.addDisk("disk2", "/srv/early") // the old unit makes it read-only at the next start
-	first.run("for ae in TEST DCMTK; do osteon ae add $ae --from %s; done", l.desk.address)
+	first.run("for ae in TEST DCMTK; do osteon ae add $ae --allow store,query,retrieve,commitment --from %s; done", l.desk.address)
 	l.awaitWhole()
 	l.storeSealed(first)
 }

@@ -105,25 +105,17 @@ func TestInitHandsOverARecoveryKey(t *testing.T) {
 	a := newServed(t, dir, "a1", "a")
 	var made node.InitResult
 	must(t, &made, append([]string{"init", "--name", " a1", "--site", "a "}, a.flags()...)...)
-	info, err := os.Stat(made.RecoveryKey)
-	if err != nil || info.Mode().Perm() != 0o600 || made.Site != "a" || made.Name != "a1" {
-		t.Fatalf("init: %+v, %v, %v", made, info, err)
+	if made.RecoveryKey != "" || made.Site != "a" || made.Name != "a1" || !isAbsent(filepath.Join(a.Dir, keys.RecoveryKeyFile)) {
+		t.Fatalf("init: %+v", made)
+	}
+	if r := osteon(t, "init", "--dir", dir+"/b", "--save-recovery-key", dir+"/b/key"); r.code != exitUsage {
+		t.Errorf("a recovery key in the node's directory: %d %s", r.code, r.err)
 	}
 	a.serve(t)
 	r := &testRing{t: t, dir: dir}
 	r.awaitReady(&a.testNode)
-	warned := func() bool { return strings.Contains(osteon(t, "status", "--dir", a.Dir).out, keys.RecoveryKeyFile) }
-	if !warned() {
-		t.Error("status does not say that the recovery key is on the node")
-	}
-	text, err := os.ReadFile(made.RecoveryKey)
-	if err = errors.Join(err, os.Remove(made.RecoveryKey)); err != nil {
-		t.Fatal(err)
-	}
-	if warned() {
-		t.Error("status warns of a recovery key that was moved away")
-	}
-	first := savedAs(t, inUTF16(binary.LittleEndian, strings.ReplaceAll(string(text), "\n", "\r\n")))
+	text := made.RecoveryKeyText
+	first := savedAs(t, inUTF16(binary.LittleEndian, strings.ReplaceAll(text, "\n", "\r\n")))
 	second, backup := filepath.Join(dir, "second.key"), filepath.Join(dir, "backup")
 	var escrow keys.Escrow
 	must(t, &escrow, "key", "escrow", "--save-recovery-key", second, "--dir", a.Dir)
@@ -133,7 +125,7 @@ func TestInitHandsOverARecoveryKey(t *testing.T) {
 	}
 	var restored node.InitResult
 	must(t, &restored, append([]string{"restore", backup, "--identity", first}, newServed(t, dir, "new", "n").flags()...)...)
-	if restored.RecoveryKey != "" {
+	if restored.RecoveryKeyText != "" {
 		t.Errorf("restore made a recovery key, though the backup has recipients: %+v", restored)
 	}
 }

@@ -144,7 +144,7 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 type qcResolveCmd struct {
 	ID     string `arg:"" help:"ID of the question, as shown by osteon qc list."`
-	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances. For a question about a study, keep: it belongs to the known patient of its ID; serve: to its order's patient, or the ID is this study's person's. osteon qc show names the person of each answer. For a question about patients, link: they are one person; apply: the HL7 message is right; keep: change nothing." enum:"keep,serve,both,link,apply"`
+	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances. For a question about a study, keep: it belongs to the known patient of its ID; serve: to its order's patient, or the ID is this study's person's. osteon qc show names the person of each answer. For a question about patients, link: they are one person; apply: the HL7 message is right; keep: change nothing. For a rejection note, reject: hide what it names. For a message or a report that was not filed, drop: nobody needs it." enum:"keep,serve,both,link,apply,reject,drop"`
 	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 

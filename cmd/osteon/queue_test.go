@@ -100,7 +100,7 @@ func TestTheQueueThroughFailuresAndARestore(t *testing.T) {
 	must(t, &escrow, "key", "escrow", "--dir", a.Dir)
 	a.says("backup "+backup+" --to "+escrow.Recipients[0], exitOK)
 	b := newQueueNode(t, "new")
-	b.says("restore "+backup+" --identity "+made.RecoveryKey+" "+strings.Join(b.flags(), " "), exitOK, "queue is on hold")
+	b.says("restore "+backup+" --identity "+savedAs(t, made.RecoveryKeyText)+" "+strings.Join(b.flags(), " "), exitOK, "queue is on hold")
 	b.serve(t)
 	b.awaitReady(&b.testNode)
 	b.awaitDestinations(4, func(d health.Destination) bool { return d.OnHold })

@@ -50,6 +50,7 @@ func startLoneRing(t *testing.T, dir, name, site string, command ...string) *lon
 func (r *loneRing) serve() {
 	cfg := config.Config{Dir: r.at.Dir, Issuer: "SITE-" + r.at.Site}
 	cfg.DIMSE.Listen, cfg.HTTP.Listen, cfg.Link.Listen, cfg.Seal.Quiet = r.at.DIMSE, r.at.HTTP, r.at.Link, config.Duration(time.Hour)
+	cfg.HTTP.Trial = true
 	cfg.Fill()
 	n, err := node.Open(cfg, config.Env{})
 	r.check(err)

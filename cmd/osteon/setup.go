@@ -23,6 +23,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/node/typed"
+	"osteon/raft/vault"
 )
 
 // setupCmd takes a machine from an installed package to a running node. Each step first looks at
@@ -33,17 +34,25 @@ type setupCmd struct {
 	Join    string   `help:"Join a ring with this token, or @FILE to read it from a file. Without it, a new ring is created." placeholder:"TOKEN"`
 	Name    string   `help:"Name of this node. It must be unique in the ring. Default: the first part of the host name."`
 	Ring    string   `help:"Name of a new ring. Default: osteon."`
-	Covers  []string `name:"ca-covers" help:"Domains and networks in which later nodes and names need no new CA file, or none. The ring's CA can vouch for all of them. Default for a new ring: the domain and the private network of --host." placeholder:"DOMAIN"`
+	Covers  []string `name:"ca-covers" help:"Domains and networks in which later nodes and names need no new CA file. The ring's CA can then vouch for every name in them. Default: none." placeholder:"DOMAIN"`
 	Witness bool     `help:"Join as a witness: the node votes but stores no images."`
 	NoStart bool     `help:"Do not start the node, because a supervisor of your own will."`
+	keyFlags
+	recoveryKeyFlag
 	listenFlags
 	DIMSETLS string `name:"dimse-tls" help:"Address at which to accept DICOM over TLS: HOST:PORT, or off." placeholder:"ADDR"`
 	HL7TLS   string `name:"hl7-tls" help:"Address at which to accept HL7 over TLS: HOST:PORT, or off." placeholder:"ADDR"`
 
-	token config.Token // of Join
+	token config.Token    // of Join
+	made  node.InitResult // of a new ring
 }
 
-func (c setupCmd) Run(ctx context.Context, g *Globals, parsed *kong.Context) error {
+func (c setupCmd) Run(ctx context.Context, g *Globals, parsed *kong.Context) (err error) {
+	defer func() {
+		if err != nil { // the next run cannot show the key
+			printRecoveryKey(g.stderr, c.made.RecoveryKey, c.made.RecoveryKeyText)
+		}
+	}()
 	isJoin := func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "join" }
 	if c.Join == "" && slices.ContainsFunc(parsed.Path, isJoin) { // an unset variable must not create a ring
 		return fmt.Errorf("%w: --join is empty; give a token, or leave it out to create a ring", term.ErrUsage)
@@ -196,10 +205,15 @@ func (c *setupCmd) create(ctx context.Context, g *Globals, m machine, file *setu
 	if c.Covers == nil {
 		c.Covers = file.covers()
 	}
+	var read func(question string) (string, error)
 	if credential.OnTerminal() && !g.JSON {
-		err = c.ask(func(question string) (string, error) { return credential.Ask(ctx, g.stderr, question, false) })
+		read = func(question string) (string, error) { return credential.Ask(ctx, g.stderr, question, false) }
+		err = c.ask(read)
 	}
-	if err = cmp.Or(err, c.readFlags(), c.complete(), c.checkNoSecondRing(g.File, dir)); err != nil {
+	if err = cmp.Or(err, c.readFlags(), c.complete(), c.checkNoSecondRing(g.File, dir), c.checkOutside(dir)); err != nil {
+		return cfg, err
+	}
+	if err := c.chooseLock(ctx, m, file.before.RootKey, dir, read); err != nil {
 		return cfg, err
 	}
 	if cfg, err = c.configure(file, dir); err != nil {
@@ -216,14 +230,12 @@ func (c *setupCmd) create(ctx context.Context, g *Globals, m machine, file *setu
 
 // ask asks for the values that no flag has given. --site without --join means a new ring.
 func (c *setupCmd) ask(read func(question string) (string, error)) (err error) {
-	asked := false
 	answer := func(question, usual string) (text string) {
 		if usual != "" {
 			question += " [" + usual + "]"
 		}
 		if err == nil {
 			text, err = read(question + ": ")
-			asked = true
 		}
 		return cmp.Or(parse.Trim(text), usual)
 	}
@@ -241,10 +253,6 @@ func (c *setupCmd) ask(read func(question string) (string, error)) (err error) {
 	default:
 		c.Site = answer("Site (data centre) of this machine", "")
 	}
-	if asked && c.Join == "" && c.Covers == nil { // a complete command line asks nothing
-		usual := cmp.Or(strings.Join(config.UsualCovers(c.Host), ","), "none")
-		c.Covers = strings.Split(answer("Domains and networks of later nodes, for which the ring's CA may vouch", usual), ",")
-	}
 	return err
 }
 
@@ -257,13 +265,12 @@ func (c *setupCmd) complete() error {
 		return fmt.Errorf("%w: give --host, the name or IP address by which others reach this machine", term.ErrUsage)
 	case c.Join == "" && c.Witness:
 		return fmt.Errorf("%w: a witness cannot be a ring's first node; add --join TOKEN", term.ErrUsage)
-	case c.Join != "" && c.Ring != "":
-		return fmt.Errorf("%w: --ring names a new ring; leave it out with --join", term.ErrUsage)
+	case c.Join != "" && c.Ring+c.SaveRecoveryKey != "":
+		return fmt.Errorf("%w: --ring and --save-recovery-key are for a new ring; leave them out with --join", term.ErrUsage)
+	case c.SaveRecoveryKey != "" && !isAbsent(c.SaveRecoveryKey):
+		return fmt.Errorf("%w: %s exists; give --save-recovery-key a new file", term.ErrUsage, c.SaveRecoveryKey)
 	case c.Join != "" && c.Site == "" && c.token.Site == "":
 		return fmt.Errorf("%w: the token names no site; give this machine's site with --site", term.ErrUsage)
-	}
-	if c.Join == "" && c.Covers == nil {
-		c.Covers = config.UsualCovers(c.Host)
 	}
 	c.Name = cmp.Or(c.Name, typed.NodeName(c.Host[0]))
 	c.Site = cmp.Or(c.Site, string(c.token.Site), firstSite)
@@ -304,21 +311,25 @@ func (c *setupCmd) checkNoSecondRing(configFile, dir string) error {
 		term.ErrUsage, dir, mark, ringComment, configFile)
 }
 
-// enrol creates or joins the ring. A new ring gets its recovery key from the console, so that the
-// key never lies on this machine.
+// enrol creates or joins the ring.
 func (c *setupCmd) enrol(ctx context.Context, g *Globals, m machine, file *setupFile, cfg config.Config) error {
 	site := place.SiteID(c.Site)
 	if c.Join == "" {
-		req := node.InitRequest{RingName: cmp.Or(parse.Trim(c.Ring), "osteon"), NodeName: c.Name, Site: site}
-		var made node.InitResult
-		err := m.asUser(func() (err error) {
-			made, err = node.Init(ctx, cfg, config.Env{}, req)
+		req := node.InitRequest{RingName: cmp.Or(parse.Trim(c.Ring), "osteon"), NodeName: c.Name, Site: site, Escrow: true}
+		if err := m.asUser(func() (err error) {
+			c.made, err = node.Init(ctx, cfg, config.Env{}, req)
 			return err
-		})
-		if err != nil {
+		}); err != nil {
 			return err
 		}
-		return markNewNode(m, file, cfg.Dir, made.Ring)
+		err := markNewNode(m, file, cfg.Dir, c.made.Ring)
+		if c.SaveRecoveryKey != "" { // with the caller's rights, which the node's user lacks
+			if failed := vault.WriteSecret(config.Env{}.Filled().FS, c.SaveRecoveryKey, []byte(c.made.RecoveryKeyText)); failed != nil {
+				return fmt.Errorf("save the recovery key: %w", errors.Join(failed, err))
+			}
+			c.made.RecoveryKey, c.made.RecoveryKeyText = c.SaveRecoveryKey, ""
+		}
+		return err
 	}
 	if config.IsLoopback(cfg.Link.Advertise) && !config.IsLoopback(c.token.Addresses[0]) {
 		return fmt.Errorf("%w: the other nodes cannot reach %s; give this machine's network name with --host",

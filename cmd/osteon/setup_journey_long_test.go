@@ -42,7 +42,7 @@ func TestJourney(t *testing.T) {
 	}
 	const browse = "node /src/node/console/test/journey.js"
 
-	said := north.run("osteon setup --host north.hospital.test --site north")
+	said := north.run("osteon setup --host north.hospital.test --site north --plain-key --ca-covers hospital.test")
 	north.run(`test -z "$(find /var/lib/osteon ! -user osteon -o -name recovery.key)"`)
 	trust(north)
 	var page struct {
@@ -57,12 +57,12 @@ func TestJourney(t *testing.T) {
 	// A firewall is in the way at first.
 	east.run(`nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; };
 		add rule inet wall in udp sport 7400 drop; add rule inet wall in tcp sport 7400 drop'`)
-	if out, err := east.try(strings.TrimPrefix(page.Lines[1], "sudo ")); err == nil || !strings.Contains(out, "neither UDP nor TCP") {
+	if out, err := east.try(strings.TrimPrefix(page.Lines[1], "sudo ") + " --plain-key"); err == nil || !strings.Contains(out, "neither UDP nor TCP") {
 		t.Errorf("got %v, want the blocked protocol to be named:\n%s", err, out)
 	}
 	east.run("nft delete table inet wall")
 	for i, m := range []*testMachine{south, east} {
-		m.run("%s", strings.TrimPrefix(page.Lines[i], "sudo "))
+		m.run("%s --plain-key", strings.TrimPrefix(page.Lines[i], "sudo "))
 	}
 	north.run("osteon setup --host north.hospital.test --site north | grep 'already set up'")
 	// The CA file of the first node covers the later ones.

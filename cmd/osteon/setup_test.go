@@ -31,7 +31,7 @@ func TestSetupEditsTheConfiguration(t *testing.T) {
 	failed, _, _ := edit("", setupCmd{Host: []string{"localhost"}, HL7TLS: "off"})
 	usual := "hosts=[a.example] link.advertise=a.example:7400 http.listen=0.0.0.0:8443 http.tls_cert=ring"
 	for text, want := range map[string]string{
-		"":                                usual + " http.auth=true promiscuous=false",
+		"":                                usual,
 		"# only a comment\n":              usual,
 		"\ufeffhttp:\r\nissuer: 030\r\n":  usual + " issuer=030",
 		readPage(t, "deploy/osteon.yaml"): usual + " dimse.tls.cert=ring hl7.tls.cert=ring",
@@ -75,8 +75,8 @@ func TestSetupAsksOnlyWhatNoFlagGave(t *testing.T) {
 		answers []string
 		site    string
 	}{
-		{setupCmd{}, []string{" A.example ", "", "", ""}, "a"},
-		{setupCmd{Host: host}, []string{"", "north", "None"}, "north"},
+		{setupCmd{}, []string{" A.example ", "", ""}, "a"},
+		{setupCmd{Host: host}, []string{"", "north"}, "north"},
 		{setupCmd{Host: host}, []string{token}, "south"},
 		{setupCmd{Host: host, Join: token}, nil, "south"},
 		{setupCmd{Host: host, Site: "north"}, nil, "north"},
@@ -148,7 +148,7 @@ func TestSetupStartsTheService(t *testing.T) {
 
 // loopbackSetup returns the arguments that set up a node in dir, with only its link open.
 func loopbackSetup(t *testing.T, dir string) []string {
-	return []string{"setup", "--dir", dir, "--link", freeAddress(t),
+	return []string{"setup", "--dir", dir, "--link", freeAddress(t), "--plain-key",
 		"--http=off", "--dimse=off", "--dimse-tls=off", "--hl7=off", "--hl7-tls=off"}
 }
 

@@ -124,11 +124,10 @@ func (c *setupCmd) configure(f *setupFile, dir string) (config.Config, error) {
 		_, port, _ := net.SplitHostPort(cmp.Or(parse.Trim(c.Link), chosen.Link.Listen))
 		f.set("link.advertise", net.JoinHostPort(c.Host[0], cmp.Or(port, setupPorts[0].number)))
 	}
-	if chosen.HTTP.Auth == nil {
-		f.set("http.auth", true)
-	}
-	if chosen.Promiscuous == nil {
-		f.set("promiscuous", false)
+	if c.PlainKey {
+		f.set("root_key.plain", true)
+	} else if c.usesTPM {
+		f.set("root_key.tpm", c.TPM)
 	}
 	for _, o := range c.settings(dir) {
 		f.set(o.setting, o.value)

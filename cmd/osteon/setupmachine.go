@@ -256,9 +256,13 @@ func (s *systemd) start(ctx context.Context, dir string) (launch, error) {
 // allow lets the service wait for dir. The unit of an earlier package also needs ReadWritePaths.
 func (s *systemd) allow(ctx context.Context, dir string) error {
 	quoted := strings.ReplaceAll(strconv.Quote(dir), "%", "%%")
-	text := "[Unit]\nRequiresMountsFor=" + quoted + "\n\n[Service]\nReadWritePaths=" + quoted + "\n"
+	return s.amend(ctx, "setup.conf", "[Unit]\nRequiresMountsFor="+quoted+"\n\n[Service]\nReadWritePaths="+quoted+"\n")
+}
+
+// amend writes a drop-in file of the service's unit.
+func (s *systemd) amend(ctx context.Context, name, text string) error {
 	dropIns := filepath.Join(s.units, serviceUnit+".d")
-	file := filepath.Join(dropIns, "setup.conf")
+	file := filepath.Join(dropIns, name)
 	err := errors.Join(os.MkdirAll(dropIns, 0o755), os.WriteFile(file, []byte(text), 0o644))
 	if err == nil { // this program's umask has narrowed both
 		err = errors.Join(os.Chmod(dropIns, 0o755), os.Chmod(file, 0o644))

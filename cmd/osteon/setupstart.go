@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,10 @@ type setupResult struct {
 	Log string `json:"log,omitempty"`
 	PID int    `json:"pid,omitempty"`
 
+	// A new ring has a RecoveryKey, which is a file, or else a RecoveryKeyText, which is the only copy.
+	RecoveryKey     string `json:"recovery_key,omitempty"`
+	RecoveryKeyText string `json:"recovery_key_text,omitempty"`
+
 	Addresses         listen.Addresses `json:"addresses,omitzero"`
 	FirstAdminURL     string           `json:"first_admin_url,omitempty"`
 	FirstAdminExpires time.Time        `json:"first_admin_expires,omitzero"`
@@ -57,6 +62,7 @@ func (c *setupCmd) start(ctx context.Context, g *Globals, m machine, cfg config.
 		return err
 	}
 	r.Ring, r.Name, r.Site, r.Dir = id.Ring, id.Name, id.Site, cfg.Dir
+	r.RecoveryKey, r.RecoveryKeyText = c.made.RecoveryKey, c.made.RecoveryKeyText
 	if isAbsent(g.File + ringMarkSuffix) { // init or join has made the node
 		if err := markRing(g.File, id.Ring); err != nil {
 			r.Warnings = append(r.Warnings, "Setup cannot record that this machine has a ring: "+err.Error()+
@@ -139,6 +145,11 @@ func (r *setupResult) checkReady(ctx context.Context, client *admin.Client, cfg 
 	// A node checks its stores last, so equal reasons mean that it has no other fault.
 	if !status.Ready && status.NotReady != status.NotStoring {
 		return "", errors.New(status.NotReady)
+	}
+	if r.RecoveryKey+r.RecoveryKeyText != "" {
+		if escrow, err := client.Escrow(ctx); err != nil || escrow.Written.IsZero() {
+			return "", cmp.Or(err, errors.New("it has not written its first backup; run osteon doctor"))
+		}
 	}
 	r.Addresses, err = client.Addresses(ctx)
 	if err == nil && cfg.UsesRingCertificate() && r.Addresses.CA == "" {
@@ -235,6 +246,7 @@ func (r *setupResult) write(w io.Writer, m machine, cfg config.Config) {
 	for _, warning := range r.Warnings {
 		fmt.Fprintln(w, "\nWarning:", warning)
 	}
+	printRecoveryKey(w, r.RecoveryKey, r.RecoveryKeyText)
 	r.writeConsole(w, cfg)
 }
 
@@ -243,7 +255,6 @@ func (r *setupResult) writeConsole(w io.Writer, cfg config.Config) {
 	if r.FirstAdminURL != "" {
 		fmt.Fprintf(w, "\nNext, create the first admin in a browser. This address works once, until %s:\n  %s\n",
 			r.FirstAdminExpires.Local().Format("2006-01-02 15:04"), r.FirstAdminURL)
-		fmt.Fprintln(w, "The console then has you save the recovery key. Backups begin only after that.")
 	} else if at.ConsoleURL != "" {
 		fmt.Fprintf(w, "\nConsole: %s\n", at.ConsoleURL)
 		if !r.Created {

@@ -158,9 +158,6 @@ func (w *soakWorld) command(args ...string) []byte {
 
 // register does what an admin does before the day begins.
 func (s *soak) register() {
-	if err := os.Remove(filepath.Join(s.nodes[0].Dir, "recovery.key")); err != nil { // it goes into the safe
-		s.t.Fatal(err)
-	}
 	s.command("survive", "set", "site")
 	for _, issuer := range soakIssuers {
 		s.command("ae", "add", "CT-"+issuer, "--from", "127.0.0.1", "--issuer", issuer,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"osteon/cmd/osteon/term"
 	"osteon/node/admin"
@@ -26,7 +27,7 @@ type studyCmd struct {
 
 	Reject  studyRejectCmd  `cmd:"" help:"Hide a study or a part of it, as a rejection note does. This can be undone."`
 	Restore studyRestoreCmd `cmd:"" help:"Make a rejected study visible again."`
-	Delete  studyDeleteCmd  `cmd:"" help:"Permanently delete rejected instances from every node."`
+	Delete  studyDeleteCmd  `cmd:"" help:"Delete rejected instances from every node, after 30 days. Until then, osteon study restore takes that back."`
 	Readmit studyReadmitCmd `cmd:"" help:"Accept instances that were sent again after they were deleted."`
 	Hold    studyHoldCmd    `cmd:"" help:"Place a hold on a study, so that it cannot be deleted."`
 	Release studyReleaseCmd `cmd:"" help:"Release holds on a study."`
@@ -123,8 +124,11 @@ func printStudy(w io.Writer, r health.StudyReport) {
 	if r.Missing > 0 {
 		fmt.Fprintf(w, "warning   the study is incomplete: %d of %d announced instances arrived; have the device send it again\n", r.Instances, r.Instances+r.Missing)
 	}
+	if !r.DeletedOn.IsZero() {
+		fmt.Fprintf(w, "warning   a deletion takes effect on %s; osteon study restore takes it back\n", r.DeletedOn.Local().Format(time.DateOnly))
+	}
 	if r.Resent {
-		fmt.Fprintln(w, "warning   a device has sent the study again with changes, which wait for a curator; see osteon qc list")
+		fmt.Fprintln(w, "warning   a device has changed or rejected images, and a curator has yet to decide; see osteon qc list")
 	}
 	for _, h := range r.Holds {
 		fmt.Fprintf(w, "held      %s: %s\n", h.ID, term.Escape(h.Reason))

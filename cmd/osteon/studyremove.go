@@ -107,5 +107,9 @@ func (g *Globals) removed(study, state string, act func(*admin.Client) error) er
 	} else if err != nil {
 		return err
 	}
-	return g.print(map[string]string{"study": study, "state": state}, func(w io.Writer) { fmt.Fprintln(w, state) })
+	return g.print(map[string]string{"study": study, "state": state}, func(w io.Writer) {
+		if fmt.Fprintln(w, state); state == "deleted" {
+			fmt.Fprintf(w, "For 30 days, this takes it back: osteon study restore %s\n", study)
+		}
+	})
 }

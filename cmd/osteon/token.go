@@ -32,6 +32,7 @@ type tokenCreateCmd struct {
 	Role   []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, clinician, curator, operator, auditor, admin (everything)." values:"read,store,clinician,curator,operator,auditor,admin"`
 	Issuer []string       `help:"Limit the HTTP token to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none" limit:""`
 	View   []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none" limit:""`
+	From   []string       `help:"IP addresses or networks of the system that uses the HTTP token, such as a viewer. The token then works only from there, and outlives you. Without them, it works only while you are an admin." placeholder:"NETWORK"`
 
 	FollowLinks bool `help:"Let a search of the HTTP token for one patient also find the studies of linked identities."`
 }
@@ -42,8 +43,8 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: a node joins one site: give --site once", term.ErrUsage)
 	case c.HTTP && (c.Name == "" || len(c.Role) == 0):
 		return fmt.Errorf("%w: an HTTP token needs --name and --role, such as --role read", term.ErrUsage)
-	case !c.HTTP && c.FollowLinks:
-		return fmt.Errorf("%w: --follow-links is for HTTP tokens: add --http", term.ErrUsage)
+	case !c.HTTP && (c.FollowLinks || len(c.From) > 0):
+		return fmt.Errorf("%w: --follow-links and --from are for HTTP tokens: add --http", term.ErrUsage)
 	case !c.HTTP && (c.Name != "" || len(c.Role)+len(c.View)+len(c.Issuer) > 0):
 		return fmt.Errorf("%w: --name, --role, --issuer and --view are for HTTP tokens: add --http", term.ErrUsage)
 	}
@@ -70,7 +71,7 @@ func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, client *admi
 	if err != nil {
 		return err
 	}
-	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: issuers, FollowLinks: c.FollowLinks}
+	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: issuers, FollowLinks: c.FollowLinks, From: c.From}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
 			return fmt.Errorf("%w: --valid %s: must be more than 0; leave it out for a token that never expires", term.ErrUsage, *c.Valid)
@@ -100,7 +101,12 @@ func (tokenListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 				expires = token.Expires.Local().Format(time.DateTime)
 			}
 			creator := cmp.Or(token.CreatedBy, "not recorded")
-			if token.CreatorRemoved {
+			switch {
+			case len(token.From) > 0:
+				creator += " (for " + strings.Join(token.From, ", ") + ")"
+			case token.CreatorRemoved && token.IsLent:
+				creator, expires = creator+" (removed)", "has ended"
+			case token.CreatorRemoved:
 				creator += " (removed)"
 			}
 			t.row(token.Name, strings.Join(token.Roles, ","), token.Created.Local().Format(time.DateTime), expires, token.Sees(), creator)

@@ -205,7 +205,7 @@ groups:
           action: "Please report the lines of the log with \"panic\"; they hold no patient data."
       - alert: OsteonCheckWarns
         expr: | # without what OsteonQueueNeedsAttention reports
-          osteon_node_concern{check!="http proxy"} >= 1
+          osteon_node_concern >= 1
             unless (osteon_node_concern{check="send queue"} and on() osteon_queue_needs_attention == 1)
             unless (osteon_node_concern{check="HL7 queue"} and on() osteon_queue_needs_attention{kind="hl7"} == 1)
         for: 30m
@@ -214,7 +214,7 @@ groups:
           summary: "The check {{ $labels.check }} reports a problem at {{ $labels.instance }}"
           action: "Run `osteon doctor` on that node. It names the cause and the remedy."
       - alert: OsteonCheckFails
-        expr: osteon_node_concern{check!="http proxy"} >= 2
+        expr: osteon_node_concern >= 2
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -226,9 +226,3 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write audit records, or its audit store is damaged"
           action: "Run `osteon doctor` on that node. Free space or repair its disk before you restart it (docs/guide/audit.md)."
-      - alert: OsteonForwardedWithoutToken
-        expr: osteon_node_concern{check="http proxy"} > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "A proxy forwards requests to {{ $labels.instance }}, which lets callers without a token read and delete studies"
-          action: "Give each program a token, set http.auth to true and restart the node (docs/guide/upgrade.md)."

@@ -14,7 +14,7 @@ type Content string
 
 // The contents. Each includes the ones before it.
 const (
-	// ContentImages has no reports, documents, measurements, key image notes or presentation states.
+	// ContentImages has only the acquired images.
 	ContentImages Content = "images"
 	// ContentFinal adds the current final reports, and the documents that have no status.
 	ContentFinal Content = "final"

@@ -449,7 +449,7 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 	}
 	l, err := q.catalog.Find(ctx, v)
 	age := item.ReceivedAt.Sub(l.Instance.ReceivedAt)
-	mayTakeBack := l.Rejected == 0 && age > 0 && (!l.Served || item.CallingAE != "" && age <= catalog.ResendTrustedFor)
+	mayTakeBack := l.Rejected == 0 && age > 0 && (!l.Served || item.Sender() != "" && age <= catalog.ResendTrustedFor)
 	switch {
 	case status.IsNotFound(err):
 		deleted, err := q.catalog.DeletedAt(ctx, v)

@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
@@ -59,17 +61,79 @@ func (q *Queue) enforceNote(ctx context.Context, item *catalog.AddItem) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNoteUnreadable, err)
 	}
+	return ApplyNote(ctx, q.cfg, &item.Instance, named)
+}
+
+// ApplyNote has the ring hide what a rejection note names. If the note may not do that, it hides only the
+// note, and asks a curator. cfg needs no Stats and no Log.
+func ApplyNote(ctx context.Context, cfg Config, note *catalog.Instance, named []catalog.Removal) error {
+	reason, by := NoteReason(note), catalog.Principal{Kind: catalog.PrincipalAE, Name: note.CallingAE, Node: cfg.Ring.Self()}
 	var commands []catalog.Command
 	for _, removal := range named {
-		commands = append(commands, catalog.Reject{
-			Removal: removal, Reason: reason, Note: item.Instance.SOPInstanceUID, NoteStudy: item.Instance.StudyInstanceUID,
-		})
+		commands = append(commands, catalog.Reject{Removal: removal, Reason: reason, Note: note.SOPInstanceUID, NoteStudy: note.StudyInstanceUID})
 	}
 	if len(commands) == 0 {
 		return nil
 	}
-	_, _, err = q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: item.Instance.CallingAE, Node: q.cfg.Ring.Self()}, commands...)
+	why, err := objection(ctx, cfg, note, named)
+	if err != nil {
+		return err
+	}
+	if why != "" {
+		counts := map[string]int{}
+		for _, removal := range named {
+			counts[removal.Study] += len(removal.Instances)
+		}
+		for uid, count := range counts {
+			d := identity.Doubt{Study: uid, Patients: []catalog.PatientKey{note.PatientKey}, At: cfg.Now().UTC(), Why: fmt.Sprintf(
+				"%s asks to hide %d objects of the study %s (%s). They are still shown, because %s. Ask the sender, and reject them if it is right.",
+				cmp.Or(note.Sender(), "A program"), count, uid, reason, why)}
+			if study, err := cfg.Catalog.Study(ctx, uid); err == nil {
+				d.Patients[0] = study.PatientKey
+			}
+			if err := identity.AskAboutNote(ctx, cfg.Catalog, cfg.Ring, d, note.SOPInstanceUID); err != nil {
+				return err
+			}
+		}
+		// A note that is shown would act in each archive that gets its study.
+		own := catalog.Removal{Study: note.StudyInstanceUID, Instances: []string{note.SOPInstanceUID}}
+		commands, by = []catalog.Command{catalog.Reject{Removal: own, Reason: catalog.RejectedForSafety}}, cfg.Ring.AsSystem()
+	}
+	_, _, err = cfg.Catalog.Do(ctx, by, commands...)
 	return err
+}
+
+// objection says why a note does not act by itself, or returns "". It acts within its own study, if its
+// sender is of the study's hospital or has sent the objects.
+func objection(ctx context.Context, cfg Config, note *catalog.Instance, named []catalog.Removal) (string, error) {
+	if !cfg.Catalog.Reached(catalog.EditionClosed) { // a node of an earlier release would apply the note anyway
+		return "", nil
+	}
+	if slices.ContainsFunc(named, func(r catalog.Removal) bool { return r.Study != note.StudyInstanceUID }) {
+		return "the note belongs to another study", nil
+	}
+	ae, isDevice := cfg.Directory.Lookup(note.CallingAE)
+	study, err := cfg.Catalog.Study(ctx, note.StudyInstanceUID)
+	if status.IsNotFound(err) || !isDevice {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	isOnlyHospital := ae.Issuer == "" && len(cfg.Directory.Hospitals()) < 2
+	if issuer := study.PatientKey.Issuer; issuer == "" || issuer == ae.Issuer || isOnlyHospital {
+		return "", nil
+	}
+	for _, removal := range named {
+		for _, uid := range removal.Instances {
+			versions, err := cfg.Catalog.Locate(ctx, uid)
+			if err != nil && !status.IsNotFound(err) {
+				return "", err
+			} else if slices.ContainsFunc(versions, func(l catalog.Located) bool { return l.Instance.CallingAE != note.CallingAE }) {
+				return "the sender is no device of the study's hospital", nil
+			}
+		}
+	}
+	return "", nil
 }
 
 // readNote returns what a journalled Key Object Selection document refers to: its Current Requested Procedure Evidence

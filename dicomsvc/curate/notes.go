@@ -14,11 +14,13 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/remote"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
@@ -335,4 +337,27 @@ func evidence(named []catalog.Instance) (studies []*dicom.Dataset) {
 
 func reference(in *catalog.Instance) *dicom.Dataset {
 	return dicom.ItemWith(dicom.ReferencedSOPClassUID, in.SOPClassUID, dicom.ReferencedSOPInstanceUID, in.SOPInstanceUID)
+}
+
+// ObeyNotes rejects what the notes of an identity.ForeignNote name in its study. Errors are those of Reject.
+func ObeyNotes(ctx context.Context, s *Service, p catalog.Principal, d identity.Doubt) error {
+	for _, uid := range d.Notes {
+		versions, err := s.catalog.Locate(ctx, uid)
+		var header *dicom.Dataset
+		if err == nil && len(versions) > 0 {
+			header, err = s.cfg.Source.Header(ctx, retrieve.NewInstance(versions[0]), dicom.Limits{})
+		}
+		if header == nil || err != nil {
+			return fmt.Errorf("read the rejection note; if it is gone, reject the objects yourself and answer keep: %w", cmp.Or(err, status.ErrNotFound))
+		}
+		for _, named := range backlog.Noted(header) {
+			if named.Study != d.Study {
+				continue
+			}
+			if err := s.Reject(ctx, p, named, backlog.NoteReason(&versions[0].Instance).Rule().Code); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package curate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -92,7 +93,7 @@ func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal
 		return err
 	}
 	keep, err := s.keepRestored(ctx, p, what.Study)
-	if err != nil {
+	if err = cmp.Or(err, Deletions{s}.cancel(ctx, what.Study)); err != nil {
 		return err
 	}
 	var notes []catalog.Note
@@ -110,7 +111,8 @@ func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal
 	return nil
 }
 
-// Delete permanently removes instances at every node, including copies that turn up later. Objects
+// Delete is for the ring itself; a caller's deletion begins with Deletions.Begin.
+// It permanently removes instances at every node, including copies that turn up later. Objects
 // that are sent again under the same UIDs are kept aside for quality control. Unless shown is set,
 // all instances must have been rejected first. Errors: ErrDenied, ErrNotFound, ErrConflict if the
 // study is held or an instance was not rejected, ErrUnavailable without a quorum.
@@ -136,7 +138,10 @@ func (s *Service) Delete(ctx context.Context, p catalog.Principal, what Removal,
 // Readmit accepts instances that were sent again after their deletion, as if they had never been
 // deleted. Errors are those of Reject.
 func (s *Service) Readmit(ctx context.Context, p catalog.Principal, what Removal) error {
-	return s.decideRemoval(ctx, p, access.Readmit, what.Study, catalog.Readmit{Removal: what})
+	if err := s.decideRemoval(ctx, p, access.Readmit, what.Study, catalog.Readmit{Removal: what}); err != nil {
+		return err
+	}
+	return Deletions{s}.cancel(ctx, what.Study)
 }
 
 // Hold keeps a study from being deleted until Release is called with the ID that it returns. Errors: ErrDenied, ErrNotFound

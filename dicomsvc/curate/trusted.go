@@ -76,7 +76,7 @@ func (t *trustee) try(ctx context.Context, r Resend) error {
 	if err != nil {
 		return err
 	}
-	sender := pairs[0].now.Instance.CallingAE // an import and STOW-RS name no device
+	sender := pairs[0].now.Instance.Sender() // an import and STOW-RS name no device
 	study, err := s.catalog.Study(ctx, pairs[0].item.StudyInstanceUID)
 	if sender == "" || err != nil || slices.ContainsFunc(pairs, func(p pair) bool {
 		return p.was == nil || p.isRenamed || p.item.IsTakenBack && !p.isOutdated ||

@@ -34,7 +34,7 @@ func NewWorker(cfg WorkerConfig) *Worker {
 func (w *Worker) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	for _, loop := range []func(context.Context){
-		w.retentionLoop, w.rejectionLoop, w.contentLoop, backfill{w.cfg.Service, w.cfg.Finder}.run,
+		w.retentionLoop, Deletions{w.cfg.Service}.run, w.rejectionLoop, w.contentLoop, backfill{w.cfg.Service, w.cfg.Finder}.run,
 		(&trustee{w.cfg.Service, map[string]sighting{}}).run, describer{w.cfg.Service, map[string]failure{}}.run,
 	} {
 		loops.Go(func() { loop(ctx) })

@@ -54,7 +54,7 @@ func (s *Server) reject(w http.ResponseWriter, r *request) *problem {
 	return s.decided(w, err)
 }
 
-// remove answers DELETE: what the path names is gone for good. With force=true that need not have been rejected before.
+// remove answers DELETE: what the path names is hidden, and deleted 30 days later. With force=true that need not have been rejected before.
 func (s *Server) remove(w http.ResponseWriter, r *request) *problem {
 	if bad := s.sameOrigin(r); bad != nil {
 		return bad
@@ -79,4 +79,9 @@ func (s *Server) sameOrigin(r *request) *problem {
 	}
 	return newProblem(http.StatusForbidden, "a page of another origin may not change what is stored",
 		"send the request from a program, with a token, or list the origin under http.origins in the configuration")
+}
+
+// Delete begins a deletion that can be taken back.
+func (o opened) Delete(ctx context.Context, p dicomsvc.Principal, what curate.Removal, why string, shown bool) error {
+	return curate.Deletions{Service: o.Curation()}.Begin(ctx, p, what, why, shown)
 }

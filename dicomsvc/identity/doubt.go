@@ -35,9 +35,11 @@ type Answer string
 
 // The answers to a doubt.
 const (
-	AnswerKeep  Answer = "keep"  // change nothing, and close the question
-	AnswerLink  Answer = "link"  // the patients are one person
-	AnswerApply Answer = "apply" // the message is right
+	AnswerKeep   Answer = "keep"   // change nothing, and close the question
+	AnswerLink   Answer = "link"   // the patients are one person
+	AnswerApply  Answer = "apply"  // the message is right
+	AnswerReject Answer = "reject" // the rejection notes are right
+	AnswerDrop   Answer = "drop"   // nobody needs what was not filed
 )
 
 // A Doubt is a question about identities. Raise needs Kind, Patients and Why.
@@ -53,6 +55,8 @@ type Doubt struct {
 	// Study is set if the doubt is about one study. An erasure of that study then removes the doubt.
 	// It needs edition 7.
 	Study string `json:"study,omitempty"`
+	// Notes has the SOP Instance UIDs of the notes of a ForeignNote. It needs edition 8.
+	Notes []string `json:"notes,omitempty"`
 
 	// Identities describes the patients. Doubts fills it in.
 	Identities []Identity `json:"-"`
@@ -63,8 +67,17 @@ type Doubt struct {
 
 // Answers returns the answers that fit the doubt.
 func (d Doubt) Answers() []Answer {
-	if d.Kind == OtherPerson {
+	switch d.Kind {
+	case OtherPerson:
 		return []Answer{AnswerApply, AnswerKeep}
+	case ForeignNote:
+		return []Answer{AnswerReject, AnswerKeep}
+	case FailedMessage:
+		return []Answer{AnswerApply, AnswerDrop}
+	case WaitingReport:
+		return []Answer{AnswerKeep, AnswerDrop}
+	case WaitingUpload:
+		return []Answer{AnswerKeep}
 	}
 	if len(d.Patients) < 2 || d.Kind == ReversedMerge {
 		return []Answer{AnswerKeep}

@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/internal/voucher"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/flow"
@@ -270,6 +271,10 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	}
 	if req.annotation {
 		*patient = item.PatientKey
+	}
+	if p := req.Principal; item.CallingAE == "" && p.Door == access.DoorDICOMweb && p.Kind != catalog.PrincipalPerson && !req.OwnNote &&
+		!query.IsAcquired(&item.Instance, header.String(dicom.Modality)) {
+		item.CallingAE = catalog.ProgramMark
 	}
 	other := stored != nil && stored.Instance.Version != item.Instance.Version
 	if other && backlog.NoteReason(&item.Instance) == 0 && s.repeats(ctx, stored, in.content, header) { // a rejection note that comes again may reject again

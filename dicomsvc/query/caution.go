@@ -18,7 +18,7 @@ type Caution struct {
 	Doubted bool
 	// Mixed is set if the caller gets an instance that names another patient than the study.
 	Mixed bool
-	// Resent is set if other versions of its instances wait for a curator.
+	// Resent is set if other versions or a rejection of its instances wait for a curator.
 	Resent bool
 	// Missing is how many announced instances have not arrived, at least.
 	Missing int
@@ -33,7 +33,7 @@ func (c Caution) Texts() (texts []string) {
 		texts = append(texts, "Some instances name another patient than their study. Ask a curator.")
 	}
 	if c.Resent {
-		texts = append(texts, "A device has sent this study again with changes. You get the earlier version until a curator decides.")
+		texts = append(texts, "A device has changed or rejected images of this study. You get the earlier version until a curator decides.")
 	}
 	if c.Missing > 0 {
 		texts = append(texts, fmt.Sprintf("The study is incomplete: %d of its announced images did not arrive.", c.Missing))
@@ -80,7 +80,7 @@ func (c *Cautions) Of(ctx context.Context, study, series string) (found Caution,
 		return found, err
 	}
 	if c.catalog != nil {
-		if found.Resent, _, err = catalog.Resent(ctx, c.catalog, study); err != nil {
+		if found.Resent, err = awaitsCurator(ctx, c.catalog, study); err != nil {
 			return found, err
 		}
 	}

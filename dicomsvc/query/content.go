@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
@@ -15,8 +16,8 @@ import (
 
 // This file applies the one rule for what leaves the archive.
 
-// Ranks maps the series of a study to the least content that includes them. It leaves out the images.
-// It also has each instance that is no image.
+// Ranks maps the series of a study to the least content that includes them. It leaves out the images of the
+// exam. It also has each instance that is no such image, unless its whole series has that rank.
 type Ranks map[string]access.Content
 
 // A Ranker returns the Ranks of a study. Without a source it reads no header, and so it does not
@@ -43,6 +44,24 @@ func RankOfClass(class string) access.Content {
 		return access.ContentCurrent
 	}
 	return access.ContentImages
+}
+
+// IsCapture reports whether a SOP class is one of Secondary Capture.
+func IsCapture(class string) bool { return strings.HasPrefix(class+".", "1.2.840.10008.5.1.4.1.1.7.") }
+
+// IsAcquired reports whether the catalog's facts show that an object is an image or a waveform as a modality
+// took it. A capture's Image Type says nothing, because programs copy it from the image that they read.
+func IsAcquired(in *catalog.Instance, modality string) bool {
+	if IsCapture(in.SOPClassUID) {
+		return slices.Contains([]string{"ES", "XC", "GM", "SM", "OP"}, modality)
+	}
+	name := dicom.SOPClassName(in.SOPClassUID)
+	set, err := dicom.Decode(in.Attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil || !strings.Contains(name, "Image") && !strings.Contains(name, "Waveform") {
+		return false
+	}
+	kind := set.Strings(dicom.ImageType)
+	return len(kind) == 0 || kind[0] == "ORIGINAL" || slices.Contains(kind, "PRIMARY")
 }
 
 // Withheld returns the series and instances of a study that a content leaves out. For a link it adds the reports
@@ -114,7 +133,7 @@ func (v *sieve) withholds(ctx context.Context, f *Finder, study string, p piece)
 		v.unranked = series
 	}
 	// A header that cannot be read holds up the reports, but neither the images nor the list of series.
-	if deep := *v; !v.isDeep && v.ranks[cmp.Or(p.uid, series)] != "" {
+	if deep := *v; !v.isDeep && cmp.Or(v.ranks[p.uid], v.ranks[series]) != "" {
 		if err := deep.read(ctx, f, study, true); err == nil {
 			*v, v.unranked = deep, series
 		} else if p.uid != "" {

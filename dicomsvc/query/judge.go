@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/internal/missing"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -180,8 +181,16 @@ func (s *Service) isResent(ctx context.Context, study string) (bool, error) {
 	if isComing || err != nil {
 		return isComing, err
 	}
-	waits, _, err := catalog.Resent(ctx, s.cfg.Catalog, study)
-	return waits, err
+	return awaitsCurator(ctx, s.cfg.Catalog, study)
+}
+
+// awaitsCurator reports whether a device has sent a new version or a rejection of a study's images, which
+// a curator has yet to judge.
+func awaitsCurator(ctx context.Context, c *catalog.Catalog, study string) (bool, error) {
+	if waits, _, err := catalog.Resent(ctx, c, study); waits || err != nil {
+		return waits, err
+	}
+	return identity.IsDisputed(ctx, c, study)
 }
 
 // isVersionComing reports whether the backlog has a further version of an instance of a study.
@@ -215,7 +224,12 @@ func (s *Service) isVersionComing(ctx context.Context, study string) (bool, erro
 
 // isAnyResent is isResent for some instances.
 func (s *Service) isAnyResent(ctx context.Context, instances []*retrieve.Instance) (bool, error) {
-	for _, in := range instances {
+	for i, in := range instances {
+		if i == 0 || in.ShownIn() != instances[i-1].ShownIn() {
+			if is, err := identity.IsDisputed(ctx, s.cfg.Catalog, in.ShownIn()); is || err != nil {
+				return is, err
+			}
+		}
 		has, err := s.hasFurtherVersion(ctx, in)
 		if has && err == nil {
 			has, err = s.isResent(ctx, in.ShownIn())

@@ -32,7 +32,7 @@ func (d *Devices) fieldsOf(header *dicom.Dataset, in *catalog.Instance, patient 
 	}
 	addSeries(add, header)
 	add("sop_classes", header.String(dicom.SOPClassUID))
-	add("senders", in.CallingAE)
+	add("senders", in.Sender())
 	add("sites", "")
 	for _, n := range d.routes.cfg.Ring.Nodes() {
 		if n.ID == in.ReceivedBy {

@@ -170,7 +170,7 @@ func (s *Service) readInstances(ctx context.Context, uid string, st *study, valu
 			st.hasResults = true
 			continue
 		}
-		sender := in.Instance.CallingAE
+		sender := in.Instance.Sender()
 		from := source{sender, isDerived(in.Instance.SOPClassUID)}
 		st.parts[from] = st.parts[from].plus(contentOf(in))
 		series[in.Instance.SeriesInstanceUID] = true

@@ -95,8 +95,7 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 	if similar := s.similarTitle(r.CallingAE); similar != "" {
 		return reject(dul.RejectCallingAE(), "the calling title is not registered"+similar, "correct the title on the device; upper and lower case differ")
 	}
-	return reject(dul.RejectCallingAE(), "the calling title is not registered",
-		"register the AE with osteon ae add, or set promiscuous if the node listens only on loopback")
+	return reject(dul.RejectCallingAE(), "the calling title is not registered", "register the AE with osteon ae add")
 }
 
 // similarTitle returns a remark if a registered title differs from this one only in case.

@@ -215,20 +215,14 @@ func (a *adoption) describe(ctx context.Context, l catalog.Located) (item catalo
 	if err == nil {
 		item, err = backlog.NewItem(facts, l.Instance)
 	}
-	reason := backlog.NoteReason(&item.Instance)
-	if reason == 0 || err != nil {
+	if backlog.NoteReason(&item.Instance) == 0 || err != nil {
 		return item, err
 	}
 	if header, err = dicom.NewScanner(o.Raw(), l.Instance.TransferSyntaxUID, dicom.Limits{}).Header(); err != nil {
 		return item, err
 	}
-	by := catalog.Principal{Kind: catalog.PrincipalAE, Name: item.CallingAE, Node: a.cfg.Ring.Self()}
-	for _, removal := range backlog.Noted(header) {
-		if _, _, err := a.cfg.Catalog.Do(ctx, by, catalog.Reject{Removal: removal, Reason: reason, Note: item.SOPInstanceUID, NoteStudy: item.StudyInstanceUID}); err != nil {
-			return item, err
-		}
-	}
-	return item, nil
+	cfg := backlog.Config{Ring: a.cfg.Ring, Catalog: a.cfg.Catalog, Directory: a.cfg.Directory, Now: a.cfg.Now}
+	return item, backlog.ApplyNote(ctx, cfg, &item.Instance, backlog.Noted(header))
 }
 
 // command returns the seal of the versions that need this pack.

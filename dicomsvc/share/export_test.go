@@ -10,6 +10,3 @@ func (s *Service) CacheUpTo(bytes int64) {
 	s.cachedMax = bytes
 	s.caches.Store(new(caches))
 }
-
-// CheckOverdue is the step of the job that warns of forgotten uploads.
-var CheckOverdue = checkOverdue

@@ -51,11 +51,9 @@ const (
 	nameMax       = 255
 	messageMax    = 1000
 	offerBytesMax = 16 << 10
-	// waitsFor is how long a whole upload waits for a curator. An unfinished one stays for idleFor.
-	waitsFor = 90 * 24 * time.Hour
-	idleFor  = 24 * time.Hour
-	// overdueAfter is how long an upload waits before the ring warns of it.
-	overdueAfter = 30 * 24 * time.Hour
+	// idleFor is how long an unfinished upload stays. A whole one waits for a curator, and becomes a
+	// question after as long.
+	idleFor = 24 * time.Hour
 	// pieceReadMax lets a piece arrive at 56 kbit/s.
 	pieceReadMax = 10 * time.Minute
 	// A node holds at most arrivingMax pieces in memory, and arrivingPerLinkMax of one link.

@@ -82,6 +82,17 @@ func (r *record) end() time.Time {
 	return r.Expires
 }
 
+// setBack gives a link that was made while the clocks were ahead the dates of its record, which the
+// catalog has corrected.
+func (r *record) setBack() {
+	if ahead := r.Created.Sub(r.stored.At); ahead > clockSkewMax && !r.stored.At.IsZero() {
+		r.Created, r.Expires = r.Created.Add(-ahead), r.Expires.Add(-ahead)
+	}
+}
+
+// clockSkewMax is how far a link's creation may lie after the ring's time of it.
+const clockSkewMax = time.Hour
+
 func indexAt(t time.Time) string { return linkIndex + t.UTC().Format(time.RFC3339) }
 
 // pass returns the value of the cookie that a secret and a PIN earn.
@@ -114,6 +125,7 @@ var links = rec.Register(rec.Kind[*record]{
 	},
 	Decode: func(w catalog.WorkRecord) (*record, error) {
 		r := &record{stored: w}
+		defer r.setBack()
 		return r, rec.DecodeJSON(w, r, &r.Version, contentVersion)
 	},
 	Encode: func(r *record) (rec.Row, error) {

@@ -322,17 +322,16 @@ func TestWhatEndsLinksAndUploads(t *testing.T) {
 		h.must(store.EndOrphans(h.Context()))
 		h.must(store.Expire(h.Context(), time.Now().AddDate(0, 0, 89)))
 		wantLeft("the end of all links", 5)
-		for days, want := range map[int]bool{29: false, 31: true} {
-			err := share.CheckOverdue(h.Context(), h.machine.Node().Catalog().Reader, time.Now().AddDate(0, 0, days))
-			if (err != nil) != want {
-				h.Errorf("after %d days, the warning is %v", days, err)
-			}
+		h.ring.SetClocks(25 * time.Hour)
+		time.Sleep(2 * jobsPass)
+		if n := strings.Count(h.api(200, "curator", "GET /qc", ""), `"kind":"waiting-upload"`); n < 5 {
+			h.Errorf("%d of 5 uploads are questions", n)
 		}
 
 		h.must(store.Erase(h.Context(), record.Erased{Studies: map[string]bool{second: true}}))
 		wantLeft("the erasure of a study", 5)
 		h.must(store.Expire(h.Context(), time.Now().AddDate(0, 0, 91)))
-		wantLeft("91 days", 0)
+		wantLeft("91 days", 5)
 	})
 }
 

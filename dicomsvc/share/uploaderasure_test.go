@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/share"
 	"osteon/node/keys"
 	"osteon/raft/catalog"
 )
@@ -89,7 +88,7 @@ func eraseBesideUploads(h *hospital, person string) {
 	if got := h.awaited(); !slices.Equal(got, want) || len(h.waiting()) != 3 {
 		h.Fatalf("the erasure waits for %q, want %q, and three uploads in %+v", got, want, h.waiting())
 	}
-	if share.CheckOverdue(h.Context(), h.machine.Node().Catalog().Reader, time.Now()) == nil {
+	if time.Sleep(2 * jobsPass); !strings.Contains(fmt.Sprint(h.machine.Node().Archive().Ring().Jobs().Statuses()), "an erasure waits for it") {
 		h.Error("nobody is warned")
 	}
 

@@ -54,7 +54,6 @@ type terms struct {
 	BytesLeft  int64     `json:"bytes_left"`
 	PieceBytes int       `json:"piece_bytes"`
 	Copies     int       `json:"copies"`
-	KeptDays   int       `json:"kept_days"`
 }
 
 func (h *uploadHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -103,7 +102,7 @@ func (h *uploadHandler) answer(w http.ResponseWriter, r *http.Request, id, rest 
 		used, _ := v.through.used()
 		return terms{
 			Expires: v.through.Expires, BytesLeft: v.through.Quota - used, PieceBytes: pieces.Bytes,
-			Copies: h.pieces.Copies(), KeptDays: int(waitsFor.Hours() / 24),
+			Copies: h.pieces.Copies(),
 		}, err
 	case r.Method == http.MethodPost && rest == "files":
 		var o offer

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/importer"
 	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/share/internal/pieces"
@@ -21,34 +22,23 @@ func (s *Uploads) Run(ctx context.Context) {
 	s.ring.Run(ctx,
 		job.Job{Name: "repair waiting uploads", Owner: owner, Every: tendEvery, Step: s.eachWhole(s.repair)},
 		job.Job{Name: "index waiting uploads", Owner: owner, Every: tendEvery, Step: s.eachWhole(s.index)},
-		job.Job{Name: "check that no upload is forgotten", Owner: owner, Every: tendEvery, Step: func(ctx context.Context) error {
-			return checkOverdue(ctx, s.cfg.Catalog.Reader, s.cfg.Now())
-		}},
+		job.Job{Name: "check that no upload is forgotten", Owner: owner, Every: tendEvery, Step: s.eachWhole(s.remind)},
 		job.Job{Name: "remove the files of ended uploads", Every: tendEvery, Step: s.sweep},
 	)
 }
 
-// checkOverdue fails while an upload has waited too long, so that the status and the alerts report
-// the upload before it expires. It also fails while an erasure waits for an upload.
-func checkOverdue(ctx context.Context, from *catalog.Reader, now time.Time) error {
-	var ends []time.Time
-	for u, err := range uploads.Scan(ctx, from, uploadPrefix, uploadPrefix) {
-		if err != nil {
-			return err
-		}
-		if !u.Erased.IsZero() {
-			return fmt.Errorf("an erasure waits for upload %s; "+
-				"ask a curator to accept or discard it on the console's Import page", u.id())
-		}
-		if u.isWhole() && now.Sub(u.Arrived) > overdueAfter {
-			ends = append(ends, u.expires())
-		}
+// remind makes an upload that has waited too long a question. It fails while an erasure waits for the upload.
+func (s *Uploads) remind(ctx context.Context, u *upload) error {
+	if !u.Erased.IsZero() {
+		return errors.New("an erasure waits for it; ask a curator to accept or discard it on the console's Import page")
 	}
-	if len(ends) == 0 {
-		return nil
+	question := u.question(s.cfg.Catalog.Reader)
+	if isAsked, _, err := question.State(ctx); isAsked || err != nil || s.cfg.Now().Sub(u.Arrived) < idleFor {
+		return err
 	}
-	return fmt.Errorf("an upload will be deleted on %s; ask a curator to accept or discard it on the console's Import page",
-		slices.MinFunc(ends, time.Time.Compare).Format(time.DateOnly))
+	ask, err := question.Ask(ctx, identity.Doubt{At: s.cfg.Now().UTC(), Why: "The upload " + u.id() + " has waited since " +
+		u.Arrived.Format(time.DateOnly) + ". Accept or discard it on the console's Import page."})
+	return cmp.Or(err, s.ring.Records().Commit(ctx, s.ring.AsSystem(), ask))
 }
 
 // eachWhole returns a step that handles the whole uploads. One failure holds up no other upload.

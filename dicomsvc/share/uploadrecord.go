@@ -1,9 +1,11 @@
 package share
 
 import (
+	"context"
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/identity"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/share/internal/pieces"
 	"osteon/raft/catalog"
@@ -79,7 +81,7 @@ func (u *upload) isWhole() bool     { return u.Stored == u.file().Count() }
 
 func (u *upload) expires() time.Time {
 	if u.isWhole() {
-		return u.Arrived.Add(waitsFor)
+		return time.Time{}
 	}
 	return u.Arrived.Add(idleFor)
 }
@@ -92,6 +94,7 @@ var uploadLinks = rec.Register(rec.Kind[*uploadLink]{
 	},
 	Decode: func(w catalog.WorkRecord) (*uploadLink, error) {
 		l := &uploadLink{record: record{stored: w}, Reserved: map[string]reservation{}}
+		defer l.setBack()
 		return l, rec.DecodeJSON(w, l, &l.Version, uploadVersion)
 	},
 	Encode: func(l *uploadLink) (rec.Row, error) { return rec.JSON(l.id(), l.stored.Number, linkIndex, l) },
@@ -130,6 +133,17 @@ var uploads = rec.Register(rec.Kind[*upload]{
 		}
 		return &u.Erased
 	},
+	Needed: func(_ rec.Source, u *upload) (bool, error) { return u.isWhole(), nil }, // release 1.0.0 gave it a date
 	Unread: func(u *upload) bool { return !u.IsRead },
-	Parts:  func(_ rec.Source, u *upload) ([]rec.Change, error) { return u.Erased.Uncover(), nil },
+	Parts:  func(s rec.Source, u *upload) ([]rec.Change, error) { return u.remains(s.Context, s.Catalog) },
 })
+
+func (u *upload) question(r *catalog.Reader) identity.Unfiled {
+	return identity.Unfiled{Catalog: r, Kind: identity.WaitingUpload, Key: u.id()}
+}
+
+// remains returns the changes that go with the upload's removal.
+func (u *upload) remains(ctx context.Context, r *catalog.Reader) ([]rec.Change, error) {
+	question, err := u.question(r).End(ctx)
+	return append(u.Erased.Uncover(), question...), err
+}

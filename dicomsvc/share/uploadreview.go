@@ -38,7 +38,8 @@ type Upload struct {
 	// State is arriving, waiting, importing or missing. No running node has all of a missing upload.
 	State   string    `json:"state"`
 	Arrived time.Time `json:"arrived"`
-	Expires time.Time `json:"expires"`
+	// Expires is set while the upload is unfinished.
+	Expires time.Time `json:"expires,omitzero"`
 	// Erased lists what the upload names of an erasure, as "patient ID" or "study UID". That erasure is
 	// incomplete until the upload is gone.
 	Erased []string `json:"erased,omitempty"`
@@ -186,7 +187,7 @@ func (s *Uploads) Download(ctx context.Context, p catalog.Principal, id string,
 }
 
 // Accept imports an upload for a patient, and reports each file. It then removes the upload, unless
-// a file has failed, a study was left out or nothing was imported. Errors: those of Preview and of
+// a file has failed, a study or all documents were left out, or nothing was imported. Errors: those of Preview and of
 // importer.Service.Resolve, and ErrConflict during another import or for several patients.
 func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to importer.Address,
 	a Acceptance, report func(importer.Result)) error {
@@ -221,7 +222,7 @@ func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to
 			req.To.Former = u.Patient // its merge may be wrong
 			left := 0
 			err = s.importer.Accept(leased, call.Who, req, studies, a.Documents, check, func(r importer.Result) {
-				if r = u.hideErased(r); r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting {
+				if r = u.hideErased(r); r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting || r.Optional && len(a.Documents) == 0 {
 					left++
 				} else if r.Outcome != importer.Skipped {
 					call.Instances++
@@ -359,6 +360,10 @@ func (s *Uploads) remove(ctx context.Context, by catalog.Principal, id string, c
 		if err != nil {
 			return err
 		}
-		return s.ring.Records().Commit(ctx, by, append(u.Erased.Uncover(), rec.Removal(u.stored))...)
+		remains, err := u.remains(ctx, s.cfg.Catalog.Reader)
+		if err != nil {
+			return err
+		}
+		return s.ring.Records().Commit(ctx, by, append(remains, rec.Removal(u.stored))...)
 	})
 }

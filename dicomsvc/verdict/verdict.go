@@ -33,7 +33,7 @@ type Verdict struct {
 	Missing int `json:"missing,omitempty"`
 	// Uncopied is set if the old archive of a migration did not send all images.
 	Uncopied bool `json:"uncopied,omitempty"`
-	// Resent is set if a later version of an image waits for a curator.
+	// Resent is set if a later version or a rejection of an image waits for a curator.
 	Resent bool `json:"resent,omitempty"`
 	// LeftOut counts the studies that were left out because they may be another person's.
 	LeftOut int `json:"left_out,omitempty"`
@@ -97,8 +97,8 @@ func (v Verdict) Reasons() (reasons []Reason) {
 		fmt.Sprintf("The study is incomplete: %d of its announced images did not arrive.", v.Missing))
 	add(v.Uncopied, CodeUncopied, "incomplete: the old archive did not send the whole study",
 		"The study is incomplete: the old archive did not send all of its instances.")
-	add(v.Resent, CodeResent, "a later version of an image waits for a curator",
-		"A device has sent this study again with changes. You get the earlier version until a curator decides.")
+	add(v.Resent, CodeResent, "a later version or a rejection of an image waits for a curator",
+		"A device has changed or rejected images of this study. You get the earlier version until a curator decides.")
 	add(v.LeftOut > 0, CodeLeftOut, "left out a study that may be another person's; ask a curator",
 		"A study was left out, because it may be another person's. Ask a curator.")
 	add(v.Failed, CodeFailed, "incomplete: studies of the batch have failed", "Studies of the batch have failed. The batch says why.")

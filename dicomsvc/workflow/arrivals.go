@@ -111,7 +111,7 @@ func (a Arrivals) ownOrders(ctx context.Context, study *catalog.Study, refs cata
 	if err := cmp.Or(err1, err2, err3); isQuestioned || err != nil {
 		return nil, err
 	}
-	if first.CallingAE == "" && !refs.IsCorrected { // an import files outside images under a coming exam
+	if first.Sender() == "" && !refs.IsCorrected { // an import files outside images under a coming exam
 		named = nil
 	}
 	// So does a workstation that relabels earlier images. Their date is before their arrival and the exam.

@@ -131,6 +131,9 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 
 // put checks an AE and records it.
 func (h *aeAPI) put(c call, req AEAdd) (ListedAE, error) {
+	if len(req.Services) == 0 { // a device reads the archive only if it was given that right
+		req.Services = config.ServiceNames(catalog.AllServices &^ (catalog.ServiceQuery | catalog.ServiceRetrieve))
+	}
 	record, err := req.Record()
 	if err != nil {
 		return ListedAE{}, fmt.Errorf("%w: %w", config.ErrUsage, err)

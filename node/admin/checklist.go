@@ -60,14 +60,6 @@ func (h *checklistAPI) putAside(c call, req markRequest) (none, error) {
 	return h.store(c, setting.PutAside.Key(c.path("step")).Put(req.On), fmt.Sprintf("on=%t", req.On))
 }
 
-func (h *checklistAPI) acceptPlainKey(c call, req markRequest) (none, error) {
-	node, err := h.member.Topology().Find(c.path("node"))
-	if err != nil {
-		return none{}, err
-	}
-	return h.store(c, setting.PlainKeyAccepted.Key(node.ID.String()).Put(req.On), fmt.Sprintf("on=%t", req.On))
-}
-
 func (h *checklistAPI) linkAddress(c call) (a linkAddress, _ error) {
 	h.member.TryCatchUp(c.ctx)
 	if h.configuredURL != "" {

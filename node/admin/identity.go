@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/parse"
@@ -171,6 +172,12 @@ func (h *identityAPI) settle(c call, req Answer) (Correction, error) {
 	replay := identity.Answer(req.Answer) == identity.AnswerApply
 	if replay && !h.guard.PermitsAll(c.by, access.Curate) {
 		return Correction{}, access.ErrBeyondLimit
+	}
+	if identity.Answer(req.Answer) == identity.AnswerReject { // first, so that a failure leaves the question open
+		d, err := h.identities.Doubt(c.ctx, c.by, id)
+		if err = cmp.Or(err, curate.ObeyNotes(c.ctx, h.fix.curate, c.by, d)); err != nil {
+			return Correction{}, err
+		}
 	}
 	d, err := h.identities.Settle(c.ctx, c.by, id, identity.Answer(req.Answer), req.Why)
 	if err != nil {

@@ -56,6 +56,8 @@ func (o owners) removal(ctx context.Context, p catalog.Principal, created time.T
 	for _, t := range tokens {
 		creator, err := o.creatorOf(t)
 		switch tokensErr = cmp.Or(tokensErr, err); {
+		case creator.Owner == owner && creator.IsLent:
+			ending["tokens"] = append(ending["tokens"], t.Name)
 		case creator.Owner == owner:
 			remaining["tokens"] = append(remaining["tokens"], t.Name)
 		case creator.Owner == "" && t.Created.After(created):

@@ -66,7 +66,9 @@ func (h *removalAPI) restore(c call, r RemovalRequest) (none, error) {
 }
 
 func (h *removalAPI) delete(c call, r RemovalRequest) (none, error) {
-	return none{}, h.withQuorum(c, func() error { return h.curate.Delete(c.ctx, c.by, r.of(c.uid()), r.Reason, r.Force) })
+	return none{}, h.withQuorum(c, func() error {
+		return curate.Deletions{Service: h.curate}.Begin(c.ctx, c.by, r.of(c.uid()), r.Reason, r.Force)
+	})
 }
 
 func (h *removalAPI) readmit(c call, r RemovalRequest) (none, error) {

@@ -6,6 +6,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/browse"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/seal"
 	"osteon/node/health"
@@ -34,7 +35,7 @@ func (h *studyAPI) show(c call) (health.StudyReport, error) {
 		return report, err
 	}
 	caution, err := h.query.Cautions(c.by, access.Query).Of(c.ctx, c.uid(), "")
-	report.Missing, report.Resent = caution.Missing, caution.Resent
+	report.Missing, report.Resent, report.DeletedOn = caution.Missing, caution.Resent, curate.DeletionDue(h.cat, c.uid())
 	return report, err
 }
 

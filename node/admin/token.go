@@ -43,6 +43,10 @@ type HTTPToken struct {
 	FollowLinks bool `json:"follow_links,omitempty"`
 	// CreatedBy is the kind and the name of the creator. Tokens from before edition 6 have none.
 	CreatedBy string `json:"created_by,omitempty"`
+	// From lists the addresses of the system for which the token was made. IsLent is set instead if the
+	// token works only while its creator is an admin.
+	From   []string `json:"from,omitempty"`
+	IsLent bool     `json:"lent,omitempty"`
 	// CreatorRemoved is set if that user or token no longer exists.
 	CreatorRemoved bool `json:"creator_removed,omitempty"`
 }
@@ -86,6 +90,9 @@ type HTTPTokenRequest struct {
 	Issuers []string `json:"issuers,omitempty"`
 	// FollowLinks makes a search for a patient find the linked identities too.
 	FollowLinks bool `json:"follow_links,omitempty"`
+	// From lists the addresses or networks of the system that uses the token. It then works only from
+	// there, and outlives its creator.
+	From []string `json:"from,omitempty"`
 }
 
 // tokenAPI issues HTTP tokens and join tokens.
@@ -103,6 +110,7 @@ func (h *tokenAPI) list(c call) ([]HTTPToken, error) {
 	for _, t := range recorded {
 		listed := listedToken(t)
 		creator, err := h.owners.creatorOf(t.Bearer)
+		listed.From, listed.IsLent = creator.From, creator.IsLent
 		if listed.CreatedBy = creator.By; err == nil {
 			listed.CreatorRemoved, err = h.owners.ring.OwnerGone(c.ctx, creator.Owner)
 		}
@@ -140,6 +148,9 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if req.Valid < 0 {
 		return t, fmt.Errorf("%w: validity %s is negative", config.ErrUsage, time.Duration(req.Valid))
 	}
+	if req.From, err = systemNetworks(h.cat, req.From); err != nil {
+		return t, err
+	}
 	secret := make([]byte, bearerSecretBytes)
 	if _, err := io.ReadFull(h.member.Env().Rand, secret); err != nil {
 		return t, err
@@ -152,6 +163,7 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if err := h.member.CatchUp(c.ctx); err != nil {
 		return t, err
 	}
+	t.HTTPToken = listedToken(role.Token{Bearer: record, Grants: grants})
 	commands, err := role.PutToken(h.cat, record, grants)
 	if err != nil {
 		return t, fmt.Errorf("%w: this role or limit: %w", config.ErrUsage, err)
@@ -161,6 +173,11 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 		if err != nil {
 			return t, err
 		}
+		// The admin socket has no roles that could end.
+		if creator.From = req.From; len(req.From) == 0 && (c.by.Kind == catalog.PrincipalToken || c.by.Session != "") {
+			creator.IsLent, creator.Mandate = true, h.owners.people.Mandate(c.by)
+		}
+		t.From, t.IsLent = creator.From, creator.IsLent
 		commands = slices.Insert(commands, 0, catalog.Command(role.CreatorKey(record).Put(creator)))
 	}
 	err = h.member.Do(c.ctx, c.by, commands...)
@@ -170,9 +187,26 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if err != nil {
 		return t, fmt.Errorf("record the token: %w", err)
 	}
-	t.HTTPToken = listedToken(role.Token{Bearer: record, Grants: grants})
 	h.log.Info("HTTP token created", "name", record.Name, "roles", t.Roles)
 	return t, nil
+}
+
+// systemNetworks checks the addresses to which a token is bound.
+func systemNetworks(cat *catalog.Catalog, from []string) (networks []string, _ error) {
+	if len(from) > 0 && !cat.Reached(catalog.EditionClosed) {
+		return nil, fmt.Errorf("%w: a token's addresses: %w", config.ErrUsage, catalog.ErrEdition)
+	}
+	for _, text := range from {
+		network, err := config.ParsePrefix(strings.TrimSpace(text))
+		if err == nil && (network.Bits() == 0 || len(from) > catalog.MaxAEList) {
+			err = fmt.Errorf("give at most %d addresses or networks of the system that uses the token", catalog.MaxAEList)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: from: %w", config.ErrUsage, err)
+		}
+		networks = append(networks, network.String())
+	}
+	return networks, nil
 }
 
 func (h *tokenAPI) revoke(c call) (OwnerRemoval, error) {

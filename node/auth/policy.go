@@ -43,7 +43,7 @@ func (r *Registry) Policy() access.Policy {
 }
 
 // Allow reports whether p may act. A registered AE may use the services in its record, and an
-// unknown AE may use all if the node is promiscuous. A token or a signed-in person may do what its
+// unknown AE may store if the node is promiscuous. A token or a signed-in person may do what its
 // roles allow. The admin socket and the ring itself may do everything.
 func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
 	if limits, isLink := r.linkLimits(p, act); isLink {
@@ -63,7 +63,7 @@ func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
 	}
 	ae := r.ae(p.Name)
 	if ae == nil {
-		return r.promiscuous
+		return r.promiscuous && (r.trial || serviceFor[act]&(catalog.ServiceStore|catalog.ServiceCommitment|catalog.ServiceMPPS) != 0)
 	}
 	return ae.Services&serviceFor[act] != 0
 }
@@ -118,12 +118,12 @@ func (r *Registry) granted(p catalog.Principal) (grants []role.Grant, byRoles bo
 		if p.User == "" || isElsewhere(p.User) {
 			return nil, false
 		}
-		return r.tokenGrants(p.User), true
+		return r.tokenGrants(p.User, p.From), true
 	case catalog.PrincipalToken:
 		if strings.HasPrefix(p.Name, ConfigTokenPrefix) {
 			return nil, false
 		}
-		return r.tokenGrants(p.Name), true
+		return r.tokenGrants(p.Name, p.From), true
 	case catalog.PrincipalAnonymous:
 		return nil, r.people != nil && r.people.Required()
 	case catalog.PrincipalPerson:
@@ -158,15 +158,6 @@ func (r *Registry) deviceDecides(p catalog.Principal, act access.Action) bool {
 	}
 	_, isOpen := r.people.Rights(person)
 	return isOpen
-}
-
-// tokenGrants returns the grants of a token. One that is revoked or expired has none.
-func (r *Registry) tokenGrants(name string) []role.Grant {
-	b := r.current()
-	if t, known := b.bearers[name]; !known || !isGood(t, r.now()) {
-		return nil
-	}
-	return b.grants[name]
 }
 
 // SeesRejected reports whether the caller is an AE that still sees instances rejected for quality.

@@ -32,10 +32,12 @@ type Registry struct {
 	file        []config.AE
 	fileTokens  []dicomweb.Token
 	promiscuous bool
+	trial       bool
 	lax         bool // titles are compared regardless of case
 	now         func() time.Time
 	log         *slog.Logger
 	people      People // nil until UsePeople
+	owners      Owners // nil until UseOwners
 	emergencies emergencies
 	isNoted     atomic.Bool // NoteCharsets has succeeded
 
@@ -52,13 +54,14 @@ type Registry struct {
 
 // book is one state of the registry. It is not changed once it is made.
 type book struct {
-	aes     map[string]*knownAE // by title, by folded title where titles are lax
-	list    []*knownAE          // the catalog's in the order of their titles, then the configuration's
-	tokens  []catalog.Bearer
-	bearers map[string]catalog.Bearer // by name
-	grants  map[string][]role.Grant   // of the tokens, by name
-	cas     trust
-	former  map[string][]setting.FormerCharset // by title
+	aes      map[string]*knownAE // by title, by folded title where titles are lax
+	list     []*knownAE          // the catalog's in the order of their titles, then the configuration's
+	tokens   []catalog.Bearer
+	bearers  map[string]catalog.Bearer       // by name
+	grants   map[string][]role.Grant         // of the tokens, by name
+	creators map[string]setting.TokenCreator // by the token's name
+	cas      trust
+	former   map[string][]setting.FormerCharset // by title
 }
 
 // knownAE is an AE ready to be compared with.
@@ -74,8 +77,8 @@ type RegistryConfig struct {
 	// AEs and Tokens come from the node's configuration, which must be valid.
 	AEs    []config.AE
 	Tokens []string
-	// Promiscuous lets unregistered AEs call.
-	Promiscuous bool
+	// Promiscuous lets unregistered AEs store. In a Trial they may read too.
+	Promiscuous, Trial bool
 	// LaxTitles compares AE titles regardless of case.
 	LaxTitles bool
 	Now       func() time.Time
@@ -84,7 +87,7 @@ type RegistryConfig struct {
 
 // NewRegistry returns a registry that reads the catalog when it is first asked.
 func NewRegistry(cfg RegistryConfig) *Registry {
-	r := &Registry{catalog: cfg.Catalog, file: cfg.AEs, promiscuous: cfg.Promiscuous, lax: cfg.LaxTitles, now: cfg.Now, log: cfg.Log}
+	r := &Registry{catalog: cfg.Catalog, file: cfg.AEs, promiscuous: cfg.Promiscuous, trial: cfg.Trial, lax: cfg.LaxTitles, now: cfg.Now, log: cfg.Log}
 	for i, t := range cfg.Tokens {
 		r.fileTokens = append(r.fileTokens, dicomweb.NewToken(fmt.Sprintf("%s%d", ConfigTokenPrefix, i), t))
 	}
@@ -168,7 +171,13 @@ func (r *Registry) read() (*book, error) {
 		}
 	}
 	tokens, err := role.Tokens(context.Background(), r.catalog)
+	b.creators = map[string]setting.TokenCreator{}
 	for _, t := range tokens {
+		made, unread := role.CreatorKey(t.Bearer).Get(r.catalog)
+		if unread != nil && !errors.Is(unread, catalog.ErrNotFound) { // a token from before edition 6 has none
+			return b, unread
+		}
+		b.creators[t.Name] = made
 		b.tokens = append(b.tokens, t.Bearer)
 		b.bearers[t.Name], b.grants[t.Name] = t.Bearer, t.Grants
 	}
@@ -320,20 +329,4 @@ func (r *Registry) Addresses(title string) []string {
 		return ae.Addresses
 	}
 	return nil
-}
-
-// isGood reports whether a token that is not revoked may be used.
-func isGood(t catalog.Bearer, now time.Time) bool { return t.Expires.IsZero() || now.Before(t.Expires) }
-
-// Tokens returns the HTTP tokens that are valid now.
-func (r *Registry) Tokens() []dicomweb.Token {
-	b, now := r.current(), r.now()
-	list := make([]dicomweb.Token, 0, len(r.fileTokens)+len(b.tokens))
-	list = append(list, r.fileTokens...)
-	for _, t := range b.tokens {
-		if isGood(t, now) {
-			list = append(list, dicomweb.Token{Name: t.Name, Hash: t.Hash})
-		}
-	}
-	return list
 }

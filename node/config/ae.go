@@ -21,7 +21,8 @@ type AE struct {
 	Addresses []string `yaml:"addresses" json:"addresses,omitempty"`
 	// From are the addresses and networks (CIDR) that it may call from. Default: any.
 	From []string `yaml:"from" json:"from,omitempty"`
-	// Services are what it may use: store, query, retrieve, commitment, worklist, mpps. Default: all.
+	// Services are what it may use: store, query, retrieve, commitment, worklist, mpps. Default: all in a
+	// configuration file, and all but query and retrieve in the ring.
 	Services []string `yaml:"services" json:"services,omitempty"`
 	// Aliases are titles besides the node's own under which it may call this ring: those of an archive that was before.
 	Aliases []string `yaml:"aliases" json:"aliases,omitempty"`

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/net/publicsuffix"
-
 	"osteon/dicomsvc/parse"
 )
 
@@ -20,9 +18,6 @@ type CAConfig struct {
 	// file that covers them all.
 	OneCertificate bool `yaml:"one_certificate" json:"one_certificate,omitempty"`
 }
-
-// privateNetworks are the ranges of RFC 1918 and RFC 4193, and the loopback range of IPv4.
-var privateNetworks = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7", "127.0.0.0/8"}
 
 // networkBitsMin keeps the CA from covering most of the internet.
 const networkBitsMin = 7
@@ -58,25 +53,4 @@ func parseCover(text string) (string, error) {
 			"write it like imaging.example.org or 10.20.0.0/16", text)
 	}
 	return domain, nil
-}
-
-// UsualCovers proposes the domain of each name and the private network of each address. It leaves
-// out a domain in which anybody can get a name.
-func UsualCovers(hosts []string) (covers []string) {
-	for _, host := range hosts {
-		_, cover, _ := strings.Cut(host, ".")
-		if ip, err := netip.ParseAddr(host); err == nil {
-			at := slices.IndexFunc(privateNetworks, func(n string) bool { return netip.MustParsePrefix(n).Contains(ip) })
-			if at < 0 {
-				continue
-			}
-			cover = privateNetworks[at]
-		} else if owned, err := publicsuffix.EffectiveTLDPlusOne(host); err != nil || owned == host {
-			continue
-		}
-		if !slices.Contains(covers, cover) {
-			covers = append(covers, cover)
-		}
-	}
-	return covers
 }

@@ -15,13 +15,4 @@ func TestCovers(t *testing.T) {
 			t.Errorf("%q is taken as %v", bad, got)
 		}
 	}
-	for hosts, want := range map[string]string{
-		"pacs1.example.org pacs.example.org 172.20.0.4 fd12::1":              "example.org 172.16.0.0/12 fc00::/7",
-		"pacs1 example.org pacs.local pacs.nhs.uk pacs.github.io 192.0.2.10": "",
-		"ec2-192-0-2-10.compute-1.amazonaws.com":                             "",
-	} {
-		if got := strings.Join(UsualCovers(strings.Fields(hosts)), " "); got != want {
-			t.Errorf("%s: got %q, want %q", hosts, got, want)
-		}
-	}
 }

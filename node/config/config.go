@@ -61,7 +61,7 @@ type Config struct {
 	Languages string `yaml:"languages" json:"languages,omitempty"`
 	// AEs are AEs that this node knows besides those of osteon ae.
 	AEs []AE `yaml:"aes" json:"aes"`
-	// Promiscuous lets AEs call that nobody registered. Only while DIMSE listens on loopback, where it is the default.
+	// Promiscuous lets AEs store that nobody registered. Only while DIMSE listens on loopback.
 	Promiscuous *bool `yaml:"promiscuous" json:"promiscuous"`
 	// Proxies are the addresses and networks of load balancers and reverse proxies. Their connections
 	// begin with a PROXY protocol header, or else their HTTP requests name the caller in
@@ -99,14 +99,11 @@ type DIMSEConfig struct {
 
 // HTTPConfig is the DICOMweb and health listener.
 type HTTPConfig struct {
-	// Listen is host:port. Default 127.0.0.1:8104; "off" turns it off. Anything but loopback needs TLSCert and Auth.
+	// Listen is host:port. Default 127.0.0.1:8104; "off" turns it off. Anything but loopback needs TLSCert.
 	Listen string `yaml:"listen" json:"listen"`
-	// Auth lets in only who shows a bearer token. Default: on, but on loopback only where Tokens are.
+	// Auth makes a Trial node ask for a token too. Every other node always does.
 	Auth *bool `yaml:"auth" json:"auth"`
-	// AuthForNewNode makes Init and Join record in the new node's directory that Auth defaults to
-	// true. It does not affect an existing node. The container image sets it.
-	AuthForNewNode bool `yaml:"-" json:"-"`
-	// Trial marks a node of osteon dev or osteon demo. Such a node does not warn that it needs no token.
+	// Trial marks a node of osteon dev or osteon demo. On loopback, it admits callers without a name.
 	Trial bool `yaml:"-" json:"-"`
 	// Demo marks a node of osteon demo. Anonymous callers may use every page of its web console.
 	Demo bool `yaml:"-" json:"-"`
@@ -287,22 +284,19 @@ func (c *Config) ChecksCalledTitle() bool {
 	return c.DIMSE.StrictCalled == nil || *c.DIMSE.StrictCalled
 }
 
-// AllowsUnknownAEs returns the setting promiscuous. It defaults to true only if DICOM listens on
-// loopback alone and no proxies are set.
+// AllowsUnknownAEs returns the setting promiscuous. It defaults to true only in a trial whose DICOM
+// listens on loopback alone, without proxies.
 func (c *Config) AllowsUnknownAEs() bool {
 	if c.Promiscuous != nil {
 		return *c.Promiscuous
 	}
-	return len(c.Proxies) == 0 && !slices.ContainsFunc(c.DIMSE.Ports(), func(l Port) bool { return !IsLoopback(l.Address) })
+	return c.HTTP.Trial && len(c.Proxies) == 0 && !slices.ContainsFunc(c.DIMSE.Ports(), func(l Port) bool { return !IsLoopback(l.Address) })
 }
 
-// RequiresToken returns http.auth. It defaults to true, except on loopback without tokens, proxies
-// or a public root.
+// RequiresToken is false only for a trial that no other machine can reach.
 func (c *Config) RequiresToken() bool {
-	if c.HTTP.Auth != nil {
-		return *c.HTTP.Auth
-	}
-	return !IsLoopback(c.HTTP.Listen) || len(c.HTTP.Tokens) > 0 || len(c.Proxies) > 0 || c.HTTP.PublicRoot != ""
+	isAsked := c.HTTP.Auth != nil && *c.HTTP.Auth || len(c.HTTP.Tokens) > 0
+	return !c.HTTP.Trial || isAsked || !IsLoopback(c.HTTP.Listen) || len(c.Proxies) > 0 || c.HTTP.PublicRoot != ""
 }
 
 // CodecConfig is the program that decodes and encodes JPEG 2000 and HTJ2K. A node without it uses Env.Decoder.

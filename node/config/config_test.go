@@ -70,13 +70,15 @@ func TestB03ListenersForOthers(t *testing.T) {
 		{HTTPConfig{Listen: "192.0.2.1:8104"}, "http.listen", true},
 		{HTTPConfig{Listen: "192.0.2.1:8104", Tokens: []string{"a-token-of-some-length"}}, "http.listen", true},
 		{HTTPConfig{Listen: "192.0.2.1:8104", TLSCert: "c", TLSKey: "k"}, "", true},
-		{HTTPConfig{Listen: "192.0.2.1:8104", TLSCert: "c", TLSKey: "k", Auth: &off}, "http.auth", false},
-		{HTTPConfig{Listen: ":8104", TLSCert: "c", TLSKey: "k", Auth: &off}, "http.auth", false},
-		{HTTPConfig{}, "", false},
-		{HTTPConfig{Auth: &on}, "", true},
+		{HTTPConfig{Listen: "192.0.2.1:8104", TLSCert: "c", TLSKey: "k", Auth: &off}, "", true},
+		{HTTPConfig{Listen: ":8104", TLSCert: "c", TLSKey: "k", Auth: &off}, "", true},
+		{HTTPConfig{}, "", true},
+		{HTTPConfig{Auth: &off}, "", true},
+		{HTTPConfig{Trial: true}, "", false},
+		{HTTPConfig{Trial: true, Auth: &on}, "", true},
 		{HTTPConfig{Tokens: []string{"a-token-of-some-length"}}, "", true},
 		{HTTPConfig{PublicRoot: "https://pacs.example.org/dicom-web"}, "", true}, // a proxy on this machine brings callers from elsewhere
-		{HTTPConfig{PublicRoot: "https://pacs.example.org/dicom-web", Auth: &off}, "", false},
+		{HTTPConfig{PublicRoot: "https://pacs.example.org/dicom-web", Trial: true}, "", true},
 	} {
 		c := Config{Dir: "/srv/osteon", HTTP: tt.http}
 		c.Fill()

@@ -8,6 +8,8 @@ type RootKeyConfig struct {
 	TPM string `yaml:"tpm" json:"tpm,omitempty"`
 	// Command is a program and its arguments. The program prints the same key at every call.
 	Command []string `yaml:"command" json:"-"`
+	// Plain says that the admin has chosen a plain file. It has no effect beside TPM or Command.
+	Plain bool `yaml:"plain" json:"plain,omitempty"`
 	// Previous is the source that locked the file so far, while the node moves away from it.
 	Previous KeySource `yaml:"previous" json:"previous,omitzero"`
 }

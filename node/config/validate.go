@@ -65,16 +65,8 @@ func (c *Config) Validate() error {
 	if err := checkTitle(c.DIMSE.AET); err != nil {
 		fault("dimse.aet", "%v", err)
 	}
-	if c.HTTP.Listen != Off && !IsLoopback(c.HTTP.Listen) {
-		if c.HTTP.TLSCert == "" {
-			fault("http.listen", "%s is not loopback: set http.tls_cert and http.tls_key, or listen on 127.0.0.1", c.HTTP.Listen)
-		}
-		if !c.RequiresToken() {
-			fault("http.auth", "is off while http.listen is %s: leave it on, or listen on 127.0.0.1", c.HTTP.Listen)
-		}
-	}
-	if len(c.Proxies) > 0 && c.HTTP.Listen != Off && !c.RequiresToken() {
-		fault("http.auth", "is off although proxies forward remote callers: turn it on")
+	if c.HTTP.Listen != Off && !IsLoopback(c.HTTP.Listen) && c.HTTP.TLSCert == "" {
+		fault("http.listen", "%s is not loopback: set http.tls_cert and http.tls_key, or listen on 127.0.0.1", c.HTTP.Listen)
 	}
 	for i, o := range c.HTTP.Origins {
 		switch u, err := url.Parse(o); {

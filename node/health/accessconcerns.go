@@ -1,49 +1,43 @@
 package health
 
 import (
-	"context"
 	"fmt"
-	"time"
+	"strings"
 
-	"osteon/node/auth"
+	"osteon/raft/catalog"
 )
 
-// The names of the access checks. The alert rules select checkHTTPProxy by name.
-const (
-	checkHTTPAuth  = "http auth"
-	checkHTTPProxy = "http proxy"
-	checkUserKeys  = "user keys"
-)
+// userKeyConcerns reports files of dimse.users that can no longer be read.
+func userKeyConcerns(reloadError error) []Finding {
+	if reloadError == nil {
+		return nil
+	}
+	return []Finding{{Check: "user keys", Health: HealthWarn,
+		Found:  fmt.Sprintf("the node still uses the keys that it read last: %v", reloadError),
+		Remedy: "Repair the file. The node loads it within seconds."}}
+}
 
-// anonymousRemedy begins with the admin, who must be able to sign in to the console afterwards.
-const anonymousRemedy = "First create an admin user (osteon user add NAME --role admin). " +
-	auth.AnonymousRemedy
-
-// forwardedAlarm is how long one forwarded request keeps the alarm raised.
-const forwardedAlarm = 24 * time.Hour
-
-// accessConcerns reports an HTTP listener that needs no token, requests that a proxy forwarded to
-// such a listener, and files of dimse.users that can no longer be read.
-func (rep *Reporter) accessConcerns(_ context.Context) (found []Finding) {
-	if err := rep.cfg.Users.ReloadError(); err != nil {
-		found = append(found, Finding{Check: checkUserKeys, Health: HealthWarn,
-			Found:  fmt.Sprintf("the node still uses the keys that it read last: %v", err),
-			Remedy: "Repair the file. The node loads it within seconds."})
+// examineRights names the devices, tokens and CA that may do more than a new one would.
+func examineRights(cfg *Config, note noting) {
+	if cfg.Trial || cfg.Registry == nil {
+		return
 	}
-	if rep.cfg.Servers.DICOMweb() == nil {
-		return found
+	var devices []string
+	for _, ae := range cfg.Registry.AEs() {
+		if ae.Services&catalog.AllServices == catalog.AllServices {
+			devices = append(devices, ae.Title)
+		}
 	}
-	if !rep.cfg.Servers.Anonymous() {
-		return append(found, Finding{Check: checkHTTPAuth, Health: HealthGood, Found: "DICOMweb and /admin require a token"})
+	if len(devices) > 0 {
+		note("device rights", HealthWarn, "Give each one only the services that it uses: osteon ae set TITLE --allow SERVICES, or services in the configuration.",
+			"these devices have every service, and so can search and retrieve every patient: %s", strings.Join(devices, ", "))
 	}
-	if !rep.cfg.Trial {
-		found = append(found, Finding{Check: checkHTTPAuth, Health: HealthWarn, Found: auth.AnonymousRisk, Remedy: anonymousRemedy})
+	if tokens := cfg.Registry.Orphans(); len(tokens) > 0 {
+		note("token rights", HealthWarn, "Revoke them with osteon token revoke. Give each system that still needs one a new token with --from.",
+			"these tokens still work, although their makers have left: %s", strings.Join(tokens, ", "))
 	}
-	count, last := rep.cfg.Servers.Forwarded()
-	if count == 0 || rep.env.Now().Sub(last) > forwardedAlarm {
-		return append(found, Finding{Check: checkHTTPProxy, Health: HealthGood, Found: "no recent request without a token had the headers of a proxy"})
+	if len(cfg.CACovers) > 0 {
+		note("CA reach", HealthGood, "", "besides the nodes, the ring's CA can vouch for all of %s; unless you chose that, remove ca.covers and rotate the keys",
+			strings.Join(cfg.CACovers, ", "))
 	}
-	return append(found, Finding{Check: checkHTTPProxy, Health: HealthBad, Remedy: anonymousRemedy,
-		Found: fmt.Sprintf("a proxy forwards requests without a token (%d since the start, the last at %s), so its clients may be able to read and delete studies",
-			count, last.Local().Format(time.DateTime))})
 }

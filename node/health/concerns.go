@@ -15,11 +15,10 @@ const concernsTimeout = 2 * time.Second
 // Doctor, status and the metrics all report them, so each check must be quick. A finding's Check
 // becomes a metric label: it is a fixed word and names no patient.
 func (rep *Reporter) concerns(ctx context.Context) []Finding {
-	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
+	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), userKeyConcerns(rep.cfg.Users.ReloadError()), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
 		rep.migrationConcerns(ctx), rep.queueConcerns(ctx), rep.routeConcerns(ctx), rep.alertConcerns(ctx),
 		rep.inboxConcerns(ctx), rep.recoveryConcerns(), rep.rotationConcerns(ctx), rep.siteConcerns(ctx),
-		scrubConcerns(rep.cfg.Scrubber.Deadline()), rep.address.concerns(), questionsOf(rep).concerns(),
-		reportConcerns(ctx, rep.cfg.Member.Catalog().Reader, rep.env.Now()))
+		scrubConcerns(rep.cfg.Scrubber.Deadline()), rep.address.concerns(), questionsOf(rep).concerns())
 }
 
 // openConcerns returns the concerns that an admin must act on.

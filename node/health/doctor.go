@@ -34,6 +34,7 @@ func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	rep.examineCodec(ctx, note, codecBudgetDoctor)
 	rep.examineKeys(note)
 	rep.examineKeyLock(note)
+	examineRights(&rep.cfg, note)
 	rep.packKeys.examine(ctx, note)
 	found = append(found, rep.concerns(ctx)...)
 	found = append(found, rep.examineJobs(ctx)...)

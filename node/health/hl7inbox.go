@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
-	"osteon/dicomsvc/hl7/reports"
-	"osteon/raft/catalog"
 )
 
 // hl7WaitMax is how long an acknowledged HL7 message may wait before that is reported.
@@ -60,23 +58,4 @@ func (rep *Reporter) inboxConcerns(ctx context.Context) []Finding {
 		Found:  fmt.Sprintf("an acknowledged HL7 message has waited %v to be applied", wait.Round(time.Minute)),
 		Remedy: "Run osteon hl7 log --state waiting to see the reason. The ring retries by itself.",
 	}}
-}
-
-// A report is overdue after reportWaitMax. The warning ends after reportAlarmMax, because a feed also
-// has results that never get images.
-const reportWaitMax, reportAlarmMax = 24 * time.Hour, 7 * 24 * time.Hour
-
-// reportConcerns reports HL7 reports that have found no study.
-func reportConcerns(ctx context.Context, r *catalog.Reader, now time.Time) []Finding {
-	n, latest, err := reports.Overdue(ctx, r, now.Add(-reportWaitMax))
-	if err != nil || n == 0 { // other checks report an unreadable catalog
-		return nil
-	}
-	f := Finding{Check: "HL7 reports", Health: worse(now.Sub(latest) < reportAlarmMax, false)}
-	f.Found = fmt.Sprintf("reports that have waited over a day for their images: %d, the latest since %s", n, latest.Local().Format(time.DateTime))
-	if f.Health != HealthGood {
-		f.Remedy = "Find them with osteon hl7 log. If the study has another accession number, attach it with osteon study correct --order."
-		f.Works = "Each report is filed as soon as its study arrives, for 90 days."
-	}
-	return []Finding{f}
 }

@@ -51,6 +51,8 @@ var scopes = map[string]scope{
 	"audit repository": {true, worksQueued},
 	"http":             {false, worksAsUsual},
 	"languages":        {false, "English or the built-in texts are shown instead."},
+	"device rights":    {true, worksAsUsual},
+	"token rights":     {true, worksAsUsual},
 	"user keys":        {false, worksAsUsual},
 	"backup":           {false, worksAsUsual},
 	"recovery key":     {false, worksAsUsual},

@@ -57,7 +57,7 @@ func (w questionWatch) concerns() []Finding {
 	f.Found = fmt.Sprintf("open questions of quality control: %d, the oldest since %s", q.Open, q.Oldest.Local().Format(time.DateTime))
 	if f.Health != HealthGood {
 		f.Remedy = "Have a curator answer them, with osteon qc list or on the console's page Quality control."
-		f.Works = "Staff see these studies with a warning. Patients and shared links do not get them."
+		f.Works = "Staff see a study in question with a warning, and links do not get it. What was not filed is kept."
 	}
 	return []Finding{f}
 }

@@ -44,6 +44,9 @@ type Config struct {
 	// AETitle, LinkAddress and Trial are the settings dimse.aet, link.advertise and http.trial.
 	AETitle, LinkAddress string
 	Trial                bool
+	// PlainKey and CACovers are the settings root_key.plain and ca.covers.
+	PlainKey bool
+	CACovers []string
 	// LinkBulk is the setting link.bulk.
 	LinkBulk string
 	// CertificateHosts are the hosts that each listener's certificate should name, by its setting.

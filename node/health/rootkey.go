@@ -18,6 +18,7 @@ func (rep *Reporter) examineKeyLock(note noting) {
 	}
 	besideRoot, inDir := keys.RecoveryKeyPlaces(fs, dir)
 	isAccepted, _ := setting.PlainKeyAccepted.Key(rep.id.Node.String()).Get(rep.cat)
+	isAccepted = isAccepted || rep.cfg.PlainKey
 	switch {
 	case state.Fault != nil:
 		note(check, HealthBad, "Remove the cause. The node tries again twice a minute.", "%s, and the move to the configured source failed: %v", now, state.Fault)
@@ -28,10 +29,10 @@ func (rep *Reporter) examineKeyLock(note noting) {
 	case state.LockedBy == "" && member.RootKeyIsElsewhere(fs, dir):
 		note(check, HealthGood, "", "%s outside the directory of the node; keep its medium apart from the disks", now)
 	case state.LockedBy == "" && isAccepted:
-		note(check, HealthGood, "", "%s beside the data; an admin has accepted that", now)
+		note(check, HealthGood, "", "%s beside the data; an admin has chosen that", now)
 	case state.LockedBy == "":
 		note(check, HealthWarn, "Set root_key.tpm or root_key.command and restart the node; see guide/root-key.md in the manual. "+
-			"If the disks are protected in another way, accept the plain key in the console's checklist.", "%s beside the data, so a thief can read the disk", now)
+			"If the disks are protected in another way, set root_key.plain to true.", "%s beside the data, so a thief can read the disk", now)
 	case statefile.Exists(fs, besideRoot) || statefile.Exists(fs, inDir):
 		note(check, HealthWarn, "Move "+keys.RecoveryKeyFile+" off this machine.", "%s, but the recovery key on this node opens the images without it", now)
 	case state.TPM:

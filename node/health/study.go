@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
@@ -31,6 +32,8 @@ type StudyReport struct {
 	Bytes     int64           `json:"bytes"`
 	Versions  []VersionReport `json:"versions"`
 	Packs     []PackReport    `json:"packs"`
+	// DeletedOn is when a deletion that waits takes effect.
+	DeletedOn time.Time `json:"deleted_on,omitzero"`
 	// Missing counts the announced images that have not arrived. Resent is set if other versions wait.
 	Missing int  `json:"missing,omitempty"`
 	Resent  bool `json:"resent,omitempty"`

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,13 +18,13 @@ import (
 )
 
 const (
-	// RecoveryKeyFile is the name under which Init saves the recovery key, unless it is given a path.
+	// RecoveryKeyFile is the name under which releases up to 1.0.0 left the recovery key on the node.
 	RecoveryKeyFile = "recovery.key"
 
 	recoveryKeyBytesMax = 64 << 10
 
 	// RecoveryKeyNote tells the admin what to do with a new recovery key.
-	RecoveryKeyNote = "Move this file off this machine, into a safe or a password manager. It opens the automatic key backups: " +
+	RecoveryKeyNote = "Keep it off this machine, in a safe or a password manager. It opens the automatic key backups: " +
 		"give it as --identity to osteon rescue, restore and key verify. The ring does not need it to run."
 )
 
@@ -52,37 +51,33 @@ func SaveRecoveryKey(fs vfs.FS, path string) (recipient string, err error) {
 	return recipient, nil
 }
 
-// RecoveryKeyPlaces returns the default paths of the recovery key. The first is beside the root key,
-// because an admin who keeps the root key off the data disk wants no other key on that disk either.
+// RecoveryKeyPlaces returns the paths at which a RecoveryKeyFile may lie.
 func RecoveryKeyPlaces(fs vfs.FS, dir string) (besideRoot, inDir string) {
 	return fs.PathJoin(fs.PathDir(member.RootKeyPath(fs, dir)), RecoveryKeyFile), fs.PathJoin(dir, RecoveryKeyFile)
 }
 
-// beginEscrow turns on the automatic key backup of a new ring, and returns the path of its recovery
-// key. A ring that was restored with recipients keeps them, and gets a key only if a path is given.
-func beginEscrow(ctx context.Context, m *member.Member, given string) (path string, err error) {
+// beginEscrow turns on the automatic key backup of a new ring. It saves the recovery key to a path,
+// or else returns it. A ring that was restored with recipients keeps them, and gets a key only with a path.
+func beginEscrow(ctx context.Context, m *member.Member, path string) (text string, err error) {
 	recipients, err := setting.Escrow.Get(m.Catalog())
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return "", err
 	}
-	if len(recipients) > 0 && given == "" {
+	var recipient string
+	switch {
+	case path != "": // this file is the caller's, even if root acts as the node's user
+		recipient, err = SaveRecoveryKey(vfs.Root(m.Env().FS), path)
+	case len(recipients) > 0:
 		return "", nil
-	}
-	besideRoot, inDir := RecoveryKeyPlaces(m.Env().FS, m.Dir())
-	path = cmp.Or(given, besideRoot)
-	fs := m.Env().FS
-	if given != "" { // this file is the caller's, even if root acts as the node's user
-		fs = vfs.Root(fs)
-	}
-	recipient, err := SaveRecoveryKey(fs, path)
-	if err != nil && given == "" { // the root key may be on a read-only mount
-		path = inDir
-		recipient, err = SaveRecoveryKey(m.Env().FS, path)
+	default:
+		if text, err = rescue.NewRecoveryKey(); err == nil {
+			recipient, err = rescue.RecipientOf(text)
+		}
 	}
 	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, member.CreateTimeout)
 	defer cancel()
-	return path, m.Do(ctx, m.System(), setting.Escrow.Put(append(recipients, recipient)))
+	return text, m.Do(ctx, m.System(), setting.Escrow.Put(append(recipients, recipient)))
 }

@@ -16,7 +16,7 @@ type SeedConfig struct {
 	// RestoreAudit takes over the audit log, which follows the table in Backup, and notes that in done.
 	RestoreAudit func(ctx context.Context, m *member.Member, log io.Reader, done *Restored) error
 	// Escrow turns on the automatic key backup, for a new recovery key. RecoveryKey is the file to
-	// save that key to; the default is RecoveryKeyFile beside the root key.
+	// save that key to. If it is empty, the key is only returned.
 	Escrow      bool
 	RecoveryKey string
 }
@@ -60,5 +60,5 @@ func (s *Seed) Apply(ctx context.Context, m *member.Member) error {
 // Restored says what Apply took over. It returns nil if there was no backup.
 func (s *Seed) Restored() *Restored { return s.backup.result() }
 
-// RecoveryKey returns the path of the recovery key that Apply saved, or "" if it saved none.
+// RecoveryKey returns the recovery key that Apply has made and not saved, or "".
 func (s *Seed) RecoveryKey() string { return s.recoveryKey }

@@ -29,8 +29,7 @@ func (c *fromHTTPProxy) Read(p []byte) (int, error) {
 
 type httpProxyKey struct{}
 
-// withHTTPProxy marks the context of a connection from an HTTP proxy for withCaller. A port with
-// proxies requires a token, so no watchedConn lies in between.
+// withHTTPProxy marks the context of a connection from an HTTP proxy for withCaller.
 func withHTTPProxy(ctx context.Context, conn net.Conn) context.Context {
 	if c, ok := conn.(*tls.Conn); ok {
 		conn = c.NetConn()

@@ -36,8 +36,6 @@ func withLineRate(ctx context.Context, conn net.Conn) context.Context {
 			return ctx
 		case *cappedConn:
 			conn = c.Conn
-		case *watchedConn:
-			conn = c.Conn
 		case interface{ NetConn() net.Conn }:
 			conn = c.NetConn()
 		default:

@@ -47,8 +47,6 @@ type Config struct {
 	Names catalog.NameMatching
 	// StrictCalled rejects associations that call another AE title than this node's.
 	StrictCalled bool
-	// RequireToken makes HTTP callers show a bearer token.
-	RequireToken bool
 
 	// Archive is handed to the DIMSE and DICOMweb front ends.
 	Archive  *dicomsvc.Archive
@@ -107,8 +105,6 @@ type Servers struct {
 	web3      *web3 // nil: HTTP/3 is not served
 	adminHTTP *http.Server
 
-	anonymous *anonymousWatch // nil: HTTP requires a token, or is off
-
 	refusals *refusal.Log // what they refused, for `osteon ae log`
 
 	running sync.WaitGroup // the goroutines of Start
@@ -150,9 +146,6 @@ func (s *Servers) open() (err error) {
 		return err
 	}
 	if s.cfg.HTTP.Listen != config.Off {
-		if !s.cfg.RequireToken {
-			s.anonymous = &anonymousWatch{now: s.cfg.Env.Now, log: s.cfg.Env.Log, closed: s.cfg.People.Required}
-		}
 		if s.http, err = s.listenHTTP(); err != nil {
 			return fmt.Errorf("http.listen: %w", err)
 		}
@@ -160,9 +153,6 @@ func (s *Servers) open() (err error) {
 			return err
 		}
 		s.addHTTP3()
-		if s.Anonymous() && !s.cfg.HTTP.Trial {
-			s.cfg.Env.Log.Warn("HTTP requires no token, because http.auth is off", "http", s.HTTPAddress(), "risk", auth.AnonymousRisk, "remedy", auth.AnonymousRemedy)
-		}
 	}
 	if err := s.openShare(); err != nil {
 		return err
@@ -190,9 +180,9 @@ type Routes struct {
 func (s *Servers) Handle(r Routes) {
 	s.adminHTTP = &http.Server{Handler: s.cfg.Languages.Handler(r.Socket), ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout, ConnContext: withPeer}
 	if s.mux != nil {
-		s.mux.Handle("/admin/", s.anonymous.handler(r.Admin))
+		s.mux.Handle("/admin/", r.Admin)
 		if r.API != nil {
-			s.mux.Handle("/api/", s.anonymous.handler(r.API))
+			s.mux.Handle("/api/", r.API)
 		}
 		r.Monitor(s.mux)
 	}

@@ -28,7 +28,7 @@ func (s *Servers) listenHTTP() (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.capped = newCapped(s.anonymous.listener(l), s.cfg.HTTP, s.refusals)
+	s.capped = newCapped(l, s.cfg.HTTP, s.refusals)
 	if s.cfg.HTTP.TLSCert == "" {
 		return s.capped, nil
 	}
@@ -64,15 +64,14 @@ func (s *Servers) webServer() (*http.Server, error) {
 	}
 	s.dicomweb = web
 	mux := http.NewServeMux()
-	watched := s.anonymous.handler(web)
-	mux.Handle("/dicom-web/", watched)
+	mux.Handle("/dicom-web/", web)
 	mux.HandleFunc("/changes", func(w http.ResponseWriter, r *http.Request) {
 		r.URL.Path = "/dicom-web/changes"
-		watched.ServeHTTP(w, r)
+		web.ServeHTTP(w, r)
 	})
 	if s.cfg.FHIR != nil {
-		mux.Handle(fhir.Path, s.anonymous.handler(s.cfg.FHIR))
-		mux.Handle(fhir.Path+"/", s.anonymous.handler(s.cfg.FHIR))
+		mux.Handle(fhir.Path, s.cfg.FHIR)
+		mux.Handle(fhir.Path+"/", s.cfg.FHIR)
 	}
 	mux.Handle("/", console.WithLanguages(console.New(), s.cfg.Languages))
 	mux.HandleFunc("GET "+caPath, s.cfg.Issued.serveCA)

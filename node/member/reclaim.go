@@ -91,7 +91,7 @@ func beginReclaim(ctx context.Context, cfg config.Config, env config.Env) (err e
 	if err = errors.Join(err, statefile.SyncDir(fs, cfg.Dir)); err != nil {
 		return fmt.Errorf("set the former node's files aside: %w", err)
 	}
-	return errors.Join(statefile.Write(fs, mark, nil), requireHTTPAuth(cfg, env))
+	return statefile.Write(fs, mark, nil)
 }
 
 func finishReclaim(cfg config.Config, env config.Env) error {

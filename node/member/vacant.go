@@ -23,7 +23,7 @@ const AuditDir = "audit"
 var parts = []string{"node", "vault", "link.key", "catalog", "raft", "local", "journal", "shards", AuditDir}
 
 // leftovers are what a crash may leave beside them.
-var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", config.HTTPAuthFile, config.HTTPAuthFile + ".tmp"}
+var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp"}
 
 const unfinishedBytesMax = 128
 
@@ -69,7 +69,7 @@ func beginDir(cfg config.Config, env config.Env, mark string) error {
 	if err := statefile.Write(env.FS, unfinishedPath(cfg, env), []byte(mark)); err != nil {
 		return fmt.Errorf("mark %s as unfinished: %w", cfg.Dir, err)
 	}
-	return requireHTTPAuth(cfg, env)
+	return nil
 }
 
 // CheckVacant refuses a directory that holds a node, its remains or an interrupted restore. It
@@ -85,15 +85,6 @@ func CheckVacant(cfg config.Config, env config.Env) error {
 	for _, name := range parts {
 		if path := env.FS.PathJoin(cfg.Dir, name); statefile.Exists(env.FS, path) {
 			return fmt.Errorf("%w: %s", ErrNodeExists, occupant(cfg, env, path))
-		}
-	}
-	return nil
-}
-
-func requireHTTPAuth(cfg config.Config, env config.Env) error {
-	if cfg.HTTP.AuthForNewNode {
-		if err := statefile.Write(env.FS, env.FS.PathJoin(cfg.Dir, config.HTTPAuthFile), []byte(config.HTTPAuthText)); err != nil {
-			return fmt.Errorf("record in %s that HTTP requires a token: %w", cfg.Dir, err)
 		}
 	}
 	return nil

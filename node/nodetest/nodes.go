@@ -50,7 +50,7 @@ func (n *Node) Config() config.Config {
 	cfg := config.Config{Dir: "/osteon"}
 	cfg.DIMSE.Listen, cfg.HTTP.Listen = config.Off, config.Off
 	cfg.Link.Listen = fmt.Sprintf("%s:%d", n.host.ip, linkPort)
-	cfg.Link.Advertise = n.advertise
+	cfg.Link.Advertise, cfg.HTTP.Trial = n.advertise, true
 	cfg.Link.Bulk = "quic" // the network of packets knows no TCP
 	if n.ring.cfg.Configure != nil {
 		n.ring.cfg.Configure(n.Name, &cfg)

@@ -78,6 +78,11 @@ func (s *Service) identify(r *http.Request) (catalog.Principal, error) {
 		return NewViewerTokens(s).authenticate(r, token)
 	}
 	p, unknown := dicomweb.Bearer(token, s.cfg.Tokens())
+	if unknown == nil && s.cfg.Lapse != nil {
+		if why := s.cfg.Lapse(p.Name, Address(r)); why != "" {
+			return p, &Refusal{Status: http.StatusUnauthorized, What: why, Remedy: "ask the administrator for a new token"}
+		}
+	}
 	if unknown == nil || token == "" || strings.HasPrefix(token, ownPrefix) || !s.cfg.Providers.Any() {
 		return p, unknown
 	}

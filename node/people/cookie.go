@@ -2,6 +2,9 @@ package people
 
 import (
 	"net/http"
+	"strings"
+
+	"osteon/dicomsvc/dicomweb"
 )
 
 // Browsers accept the second name only over HTTPS, and only from this very host.
@@ -25,7 +28,7 @@ func ExpiredCookie(r *http.Request) *http.Cookie {
 // identity provider.
 func newCookie(r *http.Request, value string) *http.Cookie {
 	c := &http.Cookie{Name: plainCookie, Value: value, Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode}
-	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" {
+	if r.TLS != nil || strings.HasPrefix(dicomweb.Root(r, "", ""), "https:") {
 		c.Name, c.Secure = secureCookie, true
 	}
 	return c

@@ -3,8 +3,10 @@ package people
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"osteon/node/role"
 	"osteon/raft/catalog"
@@ -20,6 +22,9 @@ type mandate struct {
 	// Provider is the nonce of the last removal of a provider with that name.
 	Provider string `json:"provider,omitempty"`
 }
+
+// absenceMax is how long after the last sign-in of an OpenID user their links, sends and tokens pause.
+const absenceMax = 30 * 24 * time.Hour
 
 // voidMandate gives no right, because no cutoff has its nonce.
 const voidMandate = `{"cutoff":"ended"}`
@@ -64,7 +69,11 @@ func (s *Service) Delegated(p catalog.Principal) (grants []role.Grant, byRoles b
 		m.Groups, old = latest.Groups, false
 	}
 	grants, known := s.cfg.Providers.Grants(Identity{p.Name[:at], p.Name[at+1:], m.Groups})
-	if !known || err != nil || s.isBarred(p.Name) {
+	// Only a directory tells of a leaver who does not sign in any more.
+	directories, canAsk := s.cfg.Providers.(Directories)
+	isAway := s.now().Sub(latest.At) > absenceMax && s.now().Sub(time.Unix(0, since)) > absenceMax &&
+		!(canAsk && slices.Contains(directories.Directories(), p.Name[at+1:]))
+	if !known || err != nil || isAway || s.isBarred(p.Name) {
 		return nil, true
 	}
 	s.delegators.Store(strings.ToLower(p.Name), true)

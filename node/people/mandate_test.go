@@ -1,6 +1,7 @@
 package people_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"osteon/node/nodetest"
 	"osteon/node/people"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // delegate signs a user in, and returns the principal for whom that user's link would act.
@@ -110,5 +112,19 @@ func TestEmergencyAccessEndsWithItsProvider(t *testing.T) {
 			time.Sleep(time.Second)
 			check(t, a.EndProvider(t.Context(), admin, "corp"))
 		}
+	})
+}
+
+func TestMandatesPauseWithoutASignIn(t *testing.T) {
+	withRing(t, 1, &directory{}, func(t *testing.T, r *nodetest.Ring, at []*desk) {
+		a, then := at[0], time.Now().AddDate(0, 0, -31)
+		p := a.want(200, a.signIn("dave@corp").Token, "to make a link")
+		link, key := access.Delegate(p, access.DoorSharer, a.Mandate(p), then), setting.Memberships.Key("dave@corp")
+		latest, err := key.Get(a.node.Node().Catalog())
+		latest.At = then
+		check(t, errors.Join(err, a.node.Node().Member().Do(t.Context(), admin, key.Put(latest))))
+		a.wantRight(false, "a month after the last sign-in", link)
+		a.signIn("dave@corp")
+		a.wantRight(true, "after the next one", link)
 	})
 }

@@ -41,6 +41,8 @@ type Config struct {
 	Providers Providers
 	// Tokens returns the HTTP tokens that are valid now.
 	Tokens func() []dicomweb.Token
+	// Lapse says why one of them does not work at an address, or returns "". It may be nil.
+	Lapse func(token, address string) string
 	// AllowAnonymous admits loopback callers without a credential until the ring has a user.
 	AllowAnonymous bool
 	// PublicRoot is the setting http.public_root. It may be empty.

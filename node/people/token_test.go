@@ -1,6 +1,7 @@
 package people
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -14,4 +15,13 @@ func FuzzSessionToken(f *testing.F) {
 			t.Errorf("%q gives %+v, with the body %q and the MAC %q", token, c, body, mac)
 		}
 	})
+}
+
+func TestTheCookieIsSecureBehindEachKindOfProxy(t *testing.T) {
+	for _, field := range [][2]string{{"Forwarded", "for=192.0.2.1;proto=https"}, {"X-Forwarded-Proto", "https, http"}} {
+		r := httptest.NewRequest("GET", "/", nil)
+		if r.Header.Set(field[0], field[1]); !Cookie(r, Ticket{}).Secure {
+			t.Errorf("%q gives a plain cookie", field)
+		}
+	}
 }

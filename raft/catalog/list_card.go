@@ -149,7 +149,7 @@ func (v *view) devicesOf(uid string) (devices []string, err error) {
 		failed := v.eachServed(series, nil, func(l Located, _ int32) bool {
 			var whose Whose
 			if whose, err = v.whose(&l.Instance); !whose.Stray {
-				sender := strings.TrimSuffix(l.Instance.CallingAE, AnnotationMark)
+				sender := strings.TrimSuffix(l.Instance.Sender(), AnnotationMark)
 				devices = append(devices, strings.Join(distinctTexts(station, sender, model), ", "))
 			}
 			return whose.Stray && err == nil

@@ -18,6 +18,8 @@ import (
 const (
 	// EditionRedescribe is the edition from which a study's values follow the objects that it shows.
 	EditionRedescribe = 8
+	// EditionClosed is the edition from which every node keeps the rules of P17.
+	EditionClosed = 8
 
 	numberRedescribe  = commandNumber(91)
 	redescribeVersion = 1

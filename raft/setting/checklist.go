@@ -8,7 +8,7 @@ const EditionChecklist = 7
 var (
 	// PutAside marks the optional steps of the console's checklist that an admin skips, by name.
 	PutAside = Family[bool]{"console/aside/", flag}
-	// PlainKeyAccepted marks the nodes whose unlocked root.key an admin has accepted, by node ID.
+	// PlainKeyAccepted marks the nodes whose unlocked root.key an admin has accepted in release 1.0.0, by node ID.
 	PlainKeyAccepted = Family[bool]{"ring/plain-key/", flag}
 	// LinkAddress is the address with which new links begin. A node's share.url overrides it.
 	LinkAddress = Key[string]{"share/url", verbatim[string]()}

@@ -24,6 +24,11 @@ type TokenCreator struct {
 	// By is the caller's kind and name. Owner tells the caller from a namesake.
 	By    string `json:"by"`
 	Owner string `json:"owner"`
+	// IsLent is set if the token works only while that caller is an admin. Mandate is the caller's.
+	IsLent  bool   `json:"lent,omitempty"`
+	Mandate string `json:"mandate,omitempty"`
+	// From lists the networks of the system for which the token was made. Such a token is the ring's.
+	From []string `json:"from,omitempty"`
 }
 
 // EmergencyLasts is the time from the beginning of an Emergency to its end.

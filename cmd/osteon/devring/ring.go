@@ -267,8 +267,7 @@ func (r *devRing) config(id, dir string) (config.Config, error) {
 	}
 	any := false
 	cfg.DIMSE.StrictCalled = &any // in dev any AE may call, whatever it calls us
-	promiscuous := true
-	cfg.Promiscuous = &promiscuous
+	cfg.Promiscuous = new(true)
 	cfg.Seal.Quiet = config.Duration(r.cmd.Quiet)
 	cfg.Repair.Grace = config.Duration(r.cmd.Grace)
 	cfg.Log.Level = r.cmd.Level

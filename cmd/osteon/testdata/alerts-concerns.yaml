@@ -1,5 +1,5 @@
 # Read by promtool test rules. At a1, the backup check warns throughout, the copy check fails until
-# minute 40, the rule check warns only briefly, and a proxy forwards a request in minute 2.
+# minute 40, and the rule check warns only briefly.
 rule_files: [../../../deploy/monitoring/alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -8,25 +8,18 @@ tests:
       - {series: 'osteon_node_concern{instance="a1", check="backup"}', values: '1x60'}
       - {series: 'osteon_node_concern{instance="a1", check="copy"}', values: '2x40 0x19'}
       - {series: 'osteon_node_concern{instance="a1", check="rules"}', values: '1x10 0x49'}
-      - {series: 'osteon_node_concern{instance="a1", check="http proxy"}', values: '0 0 2x38 0x19'}
       - {series: 'osteon_node_concern{instance="b1", check="copy"}', values: '0x60'}
     promql_expr_test:
       - expr: &firing sum by (alertname, severity, instance, check) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples: []
       - expr: *firing
-        eval_time: 2m
-        exp_samples:
-          - &proxy {labels: '{alertname="OsteonForwardedWithoutToken", severity="critical", instance="a1", check="http proxy"}', value: 1}
-      - expr: *firing
         eval_time: 6m
         exp_samples:
-          - *proxy
           - &copy {labels: '{alertname="OsteonCheckFails", severity="critical", instance="a1", check="copy"}', value: 1}
       - expr: *firing
         eval_time: 35m
         exp_samples:
-          - *proxy
           - *copy
           - {labels: '{alertname="OsteonCheckWarns", severity="warning", instance="a1", check="copy"}', value: 1}
           - &backup {labels: '{alertname="OsteonCheckWarns", severity="warning", instance="a1", check="backup"}', value: 1}

@@ -58,7 +58,7 @@ settings:
   ca.covers: Up to 16 domains and networks for which the ring's CA may vouch, besides the nodes' hosts. A later node or name within them needs no new CA file. One node's list counts for the ring.
   ca.one_certificate: Put all hosts of this node into one certificate. Each client then needs a CA file that covers them all.
   issuer: The Issuer of Patient ID (0010,0021) for objects that arrive without one, unless the sending AE has its own. Use the same value on all nodes of a site.
-  promiscuous: Accept associations from AEs that are not registered. Allowed only if all DICOM listeners are on loopback and there are no proxies.
+  promiscuous: Let AEs store that are not registered. They cannot search or retrieve. Allowed only if all DICOM listeners are on loopback and there are no proxies.
   use_http_proxy: Calls to DICOMweb servers, their token endpoints and webhooks follow `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. See [HTTP proxy](guide/dicomweb-peers.md#http-proxy).
   languages: A directory with files such as `it.json`, which add or correct [translations](guide/languages.md). Give all nodes the same files.
   proxies: Addresses or networks of load balancers and [reverse proxies](guide/console.md#behind-a-proxy). They give the caller's address in a PROXY protocol header or, for HTTP, in `X-Forwarded-For`.
@@ -87,7 +87,7 @@ settings:
   dimse.users.saml_issuer: The Issuer that an assertion must name. Required with `saml_certs`.
   dimse.users.saml_audience: The Audience that an assertion must name in each of its AudienceRestrictions. Required with `saml_certs`.
   http.listen: "`host:port`, or `off`. Any address other than loopback requires TLS and authentication."
-  http.auth: Require a bearer token. The packaged configuration sets it. See [access control](guide/access-control.md#tokens-on-loopback).
+  http.auth: Makes a node of `osteon dev` ask for a token. Every other node always does.
   http.tokens: Bearer tokens that only this node accepts, each at least 16 characters long. They cannot manage keys, users, nodes or retention. Prefer `osteon token create --http`.
   http.public_root: The URL at which clients reach `/dicom-web`. Links in responses use it.
   http.origins: Web origins whose pages may use DICOMweb from a browser (CORS), such as `https://viewer.hospital.example`. `*` allows any origin and requires authentication.
@@ -155,6 +155,7 @@ settings:
   audit.syslog.password_file: File with the password of an encrypted key or a `.pfx` file.
   root_key.tpm: The path of a TPM 2.0, such as `/dev/tpmrm0`, or the Unix socket of a software TPM.
   root_key.command: A program and its arguments. It must print the same secret of 32 to 4096 bytes every time, within 30 seconds. No shell reads the list.
+  root_key.plain: Says that you have chosen a plain `root.key`, which ends the warning of `osteon doctor`. It protects nothing.
   root_key.previous.tpm: The TPM that locked the key so far. Set it only to move away from that TPM.
   root_key.previous.command: The command that locked the key so far. Set it only to move away from that command or its secret.
   token_commands[].name: The name for `osteon ae add --dicomweb-token-command`.
@@ -189,9 +190,9 @@ defaults:
   dir: required
   hosts: the host of `link.advertise`
   survive: the ring's setting
-  promiscuous: on where allowed
+  promiscuous: "`false`"
   dimse.strict_called: "`true`"
-  http.auth: on, except on loopback without `tokens`, `public_root` or `proxies`; on for a node that the container image created
+  http.auth: "`false`"
   http.public_root: from the request
   http.http3: "`true`"
   link.advertise: "`link.listen`"

@@ -49,6 +49,7 @@ func newSite(t *testing.T) site {
 	check(t, err)
 	cfg.Link.Listen, cfg.DIMSE.Listen, cfg.HTTP.Listen = free.LocalAddr().String(), "127.0.0.1:0", "127.0.0.1:0"
 	check(t, free.Close())
+	cfg.HTTP.Trial = true
 	cfg.Fill()
 	env := config.Env{Log: slog.New(slog.DiscardHandler)}
 	_, err = node.Init(t.Context(), cfg, env, node.InitRequest{RingName: "test", NodeName: "a1", Site: "a"})

@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/identity"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
@@ -242,7 +243,11 @@ func (a *applier) finish(ctx context.Context, jobs []*job) error {
 				r.State = Failed
 			}
 		}
-		commands = append(commands, messages.Put(r), r.ticket(j.ticket, j.work.Number))
+		question, err := a.questionAbout(ctx, r)
+		if err != nil {
+			return err
+		}
+		commands = append(append(commands, question...), messages.Put(r), r.ticket(j.ticket, j.work.Number))
 	}
 	if len(commands) == 0 {
 		return nil
@@ -263,6 +268,19 @@ func (a *applier) finish(ctx context.Context, jobs []*job) error {
 		delete(a.retries, j.work.Key)
 	}
 	return nil
+}
+
+// questionAbout returns the changes that ask about a failed message, or end the question after a replay.
+func (a *applier) questionAbout(ctx context.Context, r *record) ([]rec.Change, error) {
+	question := questionOf(a.cfg.Catalog.Reader, r.ID)
+	if r.State == Failed {
+		ask, err := question.Ask(ctx, identity.Doubt{Message: r.ID, Patients: r.patientKeys(), At: a.cfg.Now().UTC(), Why: fmt.Sprintf(
+			"The message %s from %s was acknowledged, but it was not applied: %s. Correct the cause and apply it again, or drop it.", r.Type, r.Sender, r.Error)})
+		return []rec.Change{ask}, err
+	} else if r.State == Waiting || r.Replays == 0 {
+		return nil, nil
+	}
+	return question.End(ctx)
 }
 
 func (a *applier) postpone(j *job) {

@@ -1,11 +1,13 @@
 package inbox
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/identity"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
@@ -23,14 +25,15 @@ var messages = rec.Register(rec.Kind[*record]{
 	},
 	Envelope: func(_ rec.Source, r *record) (rec.Envelope, error) {
 		e := rec.Envelope{Studies: r.Studies, Since: r.Received, Expires: r.Received.Add(Keep), Unsure: r.State == Refused && len(r.Patients) == 0}
-		for _, p := range r.Patients {
-			e.Patients = append(e.Patients, catalog.PatientKey{Issuer: p.Issuer, ID: p.ID})
-		}
-		e.Terms = r.terms()
+		e.Patients, e.Terms = r.patientKeys(), r.terms()
 		return e, nil
 	},
 	// A repeat can have parts of its own.
-	Parts:    func(s rec.Source, r *record) ([]rec.Change, error) { return parts.RemoveAll(s, r.ID+"/") },
+	Parts: func(s rec.Source, r *record) ([]rec.Change, error) {
+		texts, err1 := parts.RemoveAll(s, r.ID+"/")
+		question, err2 := questionOf(s.Catalog, r.ID).End(s.Context)
+		return append(texts, question...), cmp.Or(err1, err2)
+	},
 	Needed:   func(s rec.Source, r *record) (bool, error) { return stillWaits(s, r.ID) },
 	Mentions: textMentions, BeforeErasure: keepTicket,
 })
@@ -75,7 +78,21 @@ func stillWaits(s rec.Source, id string) (bool, error) {
 	if waits := strings.HasPrefix(t.Index, indexWaiting); waits || err != nil {
 		return waits, err
 	}
+	if isAsked, answer, err := questionOf(s.Catalog, id).State(s.Context); isAsked && answer != identity.AnswerDrop || err != nil {
+		return true, err
+	}
 	return awaitsReplay(s, id)
+}
+
+func questionOf(r *catalog.Reader, id string) identity.Unfiled {
+	return identity.Unfiled{Catalog: r, Kind: identity.FailedMessage, Key: id}
+}
+
+func (r *record) patientKeys() (keys []catalog.PatientKey) {
+	for _, p := range r.Patients {
+		keys = append(keys, catalog.PatientKey{Issuer: p.Issuer, ID: p.ID})
+	}
+	return keys
 }
 
 // journalled returns the form in which a message's records wait in a journal.

@@ -3,11 +3,8 @@ package reports
 import "time"
 
 const (
-	// WaitMax is how long a report waits for its images. An ORU feed also carries results that
-	// never get any, and those must not fill the catalog.
-	WaitMax = 90 * 24 * time.Hour
-	// overdueReadMax keeps Overdue quick enough for each scrape of the metrics.
-	overdueReadMax = 2000
+	// AskAfter is how long a report waits for its images before it becomes a question.
+	AskAfter = 24 * time.Hour
 
 	// reportsMax bounds the OBR segments of one message, and documentsMax the files of one report.
 	reportsMax   = 100
@@ -36,7 +33,7 @@ const (
 
 	// passEvery is the time between looks at the change feed. Doubtful reports are tried again
 	// every doubtPasses passes, because a new link is not in that feed. All waiting reports are
-	// tried again, or expired, every sweepPasses passes.
+	// tried again every sweepPasses passes.
 	passEvery   = 500 * time.Millisecond
 	doubtPasses = 20
 	sweepPasses = int(6 * time.Hour / passEvery)

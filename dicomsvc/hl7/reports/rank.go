@@ -3,6 +3,7 @@ package reports
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"osteon/dicomsvc/access"
@@ -35,8 +36,11 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 	}
 	ranks := query.Ranks{}
 	var notes, ours []*catalog.Match // from devices, and from HL7
+	unread := rankPictures(ctx, r, source, study, all, ranks)
+	if unread != nil && !errors.Is(unread, errUnreadPicture) {
+		return nil, unread
+	}
 	for _, series := range all {
-		isImage := func(class string) bool { return query.RankOfClass(class) == access.ContentImages }
 		q := &catalog.Query{Level: catalog.LevelImage, Keys: []catalog.Key{key(dicom.StudyInstanceUID, study), key(dicom.SeriesInstanceUID, series.UID)}}
 		if catalog.IsNote(series.Modality) || !slices.ContainsFunc(series.Classes, isImage) {
 			ranks[series.UID] = access.ContentAll // until one of its instances needs less
@@ -51,13 +55,12 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 			} else if IsReport(m.Attributes) {
 				ours, ranks[series.UID] = append(ours, m), access.ContentCurrent
 			} else {
-				notes, ranks[m.SOPInstanceUID] = append(notes, m), rankOf(series.Modality, m.Attributes)
+				notes, ranks[m.SOPInstanceUID] = append(notes, m), rankOf(ctx, r, series.Modality, m)
 			}
 		}
 	}
-	var unread error
 	if source != nil {
-		unread = rankByHeaders(ctx, r, source, notes, ranks, successors)
+		unread = cmp.Or(rankByHeaders(ctx, r, source, notes, ranks, successors), unread)
 	}
 	for _, m := range notes { // a series leaves if one of its instances does
 		if rank, series := ranks[m.SOPInstanceUID], ranks[m.SeriesInstanceUID]; series != "" && !rank.Includes(series) {
@@ -91,11 +94,18 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 	return ranks, unread
 }
 
-// rankOf judges an object from a device. A document needs no Verification Flag (PS3.3 §C.24.2).
-func rankOf(modality string, set *dicom.Dataset) access.Content {
+// rankOf judges an object that did not come by HL7. A document that a person has imported needs no
+// Verification Flag (PS3.3 §C.24.2).
+func rankOf(ctx context.Context, r *catalog.Reader, modality string, m *catalog.Match) access.Content {
+	set := m.Attributes
 	isDocument := modality == "DOC" || query.RankOfClass(set.String(dicom.SOPClassUID)) == access.ContentFinal
-	if isDocument && set.String(dicom.VerificationFlag) != "UNVERIFIED" || isSigned(set) {
+	if isSigned(set) || isDocument && set.String(dicom.VerificationFlag) == "VERIFIED" {
 		return access.ContentFinal
+	}
+	if isDocument && set.String(dicom.VerificationFlag) != "UNVERIFIED" {
+		if shown, err := r.ServedAs(ctx, m.SOPInstanceUID); err == nil && shown.Instance.CallingAE == "" {
+			return access.ContentFinal
+		}
 	}
 	return access.ContentCurrent
 }

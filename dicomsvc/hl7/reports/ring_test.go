@@ -211,12 +211,23 @@ func TestReportWaitsForItsImages(t *testing.T) {
 		h.image("2.25.1", patient("P1"), "A1")
 		h.awaitVersions("2.25.1", "(preliminary) final+pdf")
 
-		h.ring.SetClocks(reports.WaitMax + time.Hour) // before the start, because the next sweep is hours later
+		h.ring.SetClocks(100 * 24 * time.Hour) // before the start, because the next sweep is hours later
 		h.image("2.25.2", patient("P1"), "")
 		h.machine.Kill()
 		h.machine.Start()
 		h.ring.AwaitReady()
 		h.awaitVersions("2.25.2", "final")
+		time.Sleep(3 * time.Second)
+		identities := h.machine.Node().Archive().Identities()
+		open, err := identities.Doubts(h.Context(), system)
+		if err != nil || len(open) != 1 || open[0].Kind != identity.WaitingReport {
+			h.Fatalf("the result without images is no question: %v, %v", open, err)
+		}
+		_, err = identities.Settle(h.Context(), system, open[0].ID, identity.AnswerDrop, "a laboratory result")
+		h.must(err)
+		h.machine.Kill()
+		h.machine.Start()
+		h.ring.AwaitReady()
 		h.awaitClean()
 		time.Sleep(3 * time.Minute) // sealing drops most attributes of an instance from the catalog
 		h.awaitVersions("2.25.1", "(preliminary) final+pdf")

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/internal/job"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
@@ -237,7 +239,7 @@ func (f *filer) tryDue(ctx context.Context) {
 	}
 }
 
-// try files a waiting report if its study has come, and drops it if it has waited too long.
+// try files a waiting report if its study has come. If it has waited too long, a curator decides.
 func (s *Service) try(ctx context.Context, record rec.Row, h head) error {
 	found, err := s.locate(ctx, h.address)
 	if err != nil {
@@ -256,12 +258,18 @@ func (s *Service) try(ctx context.Context, record rec.Row, h head) error {
 		}
 		return s.remove(ctx, h)
 	}
-	if s.cfg.Now().Sub(h.Received) > WaitMax {
-		if now, err := s.cfg.Ring.Time(ctx); err != nil || now.Sub(h.Received) <= WaitMax {
-			return nil // the report waits until the ring trusts its clocks
-		}
-		s.cfg.Log.Warn("a report was dropped because no images came for it", "message", h.Message, "received", h.Received)
+	switch isAsked, answer, err := questionOf(s.cfg.Catalog.Reader, h).State(ctx); {
+	case err != nil:
+		return err
+	case answer == identity.AnswerDrop:
 		return s.remove(ctx, h)
+	case !isAsked && s.cfg.Now().Sub(h.Received) > AskAfter:
+		ask, err := questionOf(s.cfg.Catalog.Reader, h).Ask(ctx, identity.Doubt{Message: h.Message, Patients: h.Patients[:1], At: s.cfg.Now().UTC(),
+			Why: "A report has waited for its images since " + h.Received.Format(time.DateOnly) + ". If its study has another accession number, " +
+				"attach the study to its order. Otherwise let the report wait, or drop it."})
+		if err = cmp.Or(err, s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsSystem(), ask)); err != nil {
+			return err
+		}
 	}
 	state := stateWaiting
 	if found.doubtful() {

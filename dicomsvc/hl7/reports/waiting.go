@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -9,9 +10,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/identity"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -48,7 +49,6 @@ type head struct {
 
 func isHead(key string) bool { return !strings.Contains(key, "/") }
 
-// Run drops a report that has waited too long, after a last try to file it.
 var heads = rec.Register(rec.Plain(rec.Kind[rec.Row]{
 	Number: catalog.WorkReport, Name: "waiting reports", Holds: isHead,
 	Rules: rec.Rules{
@@ -59,7 +59,11 @@ var heads = rec.Register(rec.Plain(rec.Kind[rec.Row]{
 		h, err := decodeHead(r.Body)
 		return rec.Envelope{Patients: h.Patients, Studies: []string{h.StudyUID}, Since: h.Received}, err
 	},
-	Parts: func(s rec.Source, r rec.Row) ([]rec.Change, error) { return pieces.RemoveAll(s, r.Key+"/") },
+	Parts: func(s rec.Source, r rec.Row) ([]rec.Change, error) {
+		texts, err1 := pieces.RemoveAll(s, r.Key+"/")
+		question, err2 := questionOf(s.Catalog, head{address: address{ID: r.Key}}).End(s.Context)
+		return append(texts, question...), cmp.Or(err1, err2)
+	},
 }))
 
 var pieces = rec.Register(rec.Plain(rec.Kind[rec.Row]{
@@ -180,6 +184,10 @@ func (s *Service) load(ctx context.Context, h head) (*report, error) {
 }
 
 func (s *Service) remove(ctx context.Context, h head) error {
+	question, err := questionOf(s.cfg.Catalog.Reader, h).End(ctx)
+	if err = cmp.Or(err, s.cfg.Ring.Records().Apply(ctx, question...)); err != nil {
+		return err
+	}
 	var keys []string
 	for i := range h.Parts {
 		keys = append(keys, h.partKey(i))
@@ -195,16 +203,6 @@ func (s *Service) remove(ctx context.Context, h head) error {
 	return nil
 }
 
-// Overdue counts the reports that have waited for their images since before a time, and returns when
-// the latest of them came. It reads at most overdueReadMax reports.
-func Overdue(ctx context.Context, r *catalog.Reader, before time.Time) (n int, latest time.Time, err error) {
-	rows, err := heads.First(ctx, r, stateWaiting, stateWaiting, overdueReadMax)
-	for _, row := range rows {
-		if h, err := decodeHead(row.Body); err == nil && h.Received.Before(before) { // Run reports a damaged one
-			if n++; h.Received.After(latest) {
-				latest = h.Received
-			}
-		}
-	}
-	return n, latest, err
+func questionOf(r *catalog.Reader, h head) identity.Unfiled {
+	return identity.Unfiled{Catalog: r, Kind: identity.WaitingReport, Key: h.ID}
 }

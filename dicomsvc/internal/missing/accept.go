@@ -117,12 +117,12 @@ func (l lack) byDevice(ctx context.Context, r *catalog.Reader, study string, uid
 	for _, uid := range uids {
 		device, isListed := deviceOf[uid]
 		if !isListed {
-			device = first.CallingAE
+			device = first.Sender()
 		}
 		found[device] = append(found[device], uid)
 	}
 	if len(uids) == 0 && l.OfSteps > 0 { // the catalog has forgotten the steps
-		found[first.CallingAE] = nil
+		found[first.Sender()] = nil
 	}
 	return found, err
 }

@@ -97,7 +97,7 @@ test("a newcomer sets a ring up in the browser", async (t) => {
     await page.getByText("2 recovery keys open").waitFor();
   });
 
-  await t.test("two sites get a witness or a site with the majority, and the plain keys are accepted", async () => {
+  await t.test("two sites get a witness or a site with the majority", async () => {
     const warnings = async () => JSON.parse(await ring.osteon(["doctor", "--json"]).catch(({ stdout }) => stdout))
       .findings.filter(({ check, health }) => ["witness", "key lock"].includes(check) && health !== "ok").length;
     assert.equal(await warnings(), 2);
@@ -112,12 +112,8 @@ test("a newcomer sets a ring up in the browser", async (t) => {
     await shot(page, "checklist-majority");
     await press("Give it the majority");
     await stepShows("Add nodes", "Done");
-    await press("Accept the plain key…");
-    await type("Reason", "The disks have LUKS");
-    await shot(page, "checklist-plain-key");
-    await press("Accept");
-    await stepShows("Protect the disks against theft", "Done");
-    assert.equal(await warnings(), 0);
+    await stepShows("Protect the disks against theft", "To do");
+    assert.equal(await warnings(), 1); // only the machine can lock its key
   });
 
   await t.test("a level is chosen with its cost", async () => {

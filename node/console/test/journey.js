@@ -16,14 +16,6 @@ const type = (label, text) => page.getByLabel(label, { exact: true }).fill(text)
 const step = (name) => page.getByRole("region", { name });
 const awaitDone = (name) => step(name).getByText("Done", { exact: true }).waitFor();
 
-async function saveRecoveryKey() {
-  await press("Save the key…");
-  const [file] = await Promise.all([page.waitForEvent("download"), press("Download the key")]);
-  await page.getByLabel("The saved file").setInputFiles(await file.path());
-  await press("Check the file");
-  await awaitDone("Save the recovery key");
-}
-
 async function joinLine(site) {
   await press("Add a node");
   await type("Host name", `${site}.hospital.test`);
@@ -54,7 +46,7 @@ try {
   if (task === "checklist") {
     await type("Repeat the password", password);
     await press("Create the admin");
-    await saveRecoveryKey();
+    await awaitDone("Save the recovery key"); // setup has shown it
     const lines = [await joinLine("south"), await joinLine("east")];
     console.log(JSON.stringify({ lines, ...await registerScanner() }));
   } else {

@@ -36,6 +36,7 @@ type Filter struct {
 var Kinds = []string{
 	"identity", "order", "move", "patient", "digest", "place", "erased", string(identity.Duplicate), string(identity.OtherPerson),
 	string(identity.TwoPatients), string(identity.ReversedMerge), string(identity.IDTaken), string(identity.OtherPatient),
+	string(identity.ForeignNote), string(identity.FailedMessage), string(identity.WaitingReport), string(identity.WaitingUpload),
 }
 
 // patientBytesMax bounds Filter.Patient.

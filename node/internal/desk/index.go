@@ -291,7 +291,7 @@ func (d *Desk) subjectOf(ctx context.Context, c catalog.Claim) (subject, error) 
 		s.name += studyindex.Searchable(c.Filed.Name)
 	}
 	first, err := catalog.FirstArrival(ctx, d.cfg.Catalog.Reader, c.Doubt.Study)
-	s.sender, s.node = first.CallingAE, first.ReceivedBy
+	s.sender, s.node = first.Sender(), first.ReceivedBy
 	return s, err
 }
 
@@ -309,7 +309,7 @@ func (u updater) readAsked(ctx context.Context, key catalog.QCItem) error {
 		}
 	}
 	l, err1 := u.cfg.Catalog.Find(ctx, item.Version)
-	s := subject{patient: l.Instance.PatientKey, sender: l.Instance.CallingAE, node: l.Instance.ReceivedBy}
+	s := subject{patient: l.Instance.PatientKey, sender: l.Instance.Sender(), node: l.Instance.ReceivedBy}
 	study, err2 := u.cfg.Catalog.Study(ctx, item.StudyInstanceUID)
 	if err2 == nil {
 		s.patient, s.name = study.PatientKey, studyindex.Searchable(catalog.TraitsOf(study.PatientAttributes).Name)

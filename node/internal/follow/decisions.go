@@ -18,7 +18,7 @@ import (
 // decidedSettings are the prefixes of the settings that people make. Values may be secret, so only
 // names are shown.
 var decidedSettings = []string{
-	"ae/", "audit/retention", "bulk/", "deid/profile/", "hl7/sender/", "idp/", "people/cutoff/", "people/idle", "people/required", "people/user/",
+	"ae/", "audit/retention", "bulk/", "deletion/", "deid/profile/", "hl7/sender/", "idp/", "people/cutoff/", "people/idle", "people/required", "people/user/",
 	"ring/survive", "route/", "site/", "worklist/", catalog.SettingEscrow, catalog.SettingRetention, catalog.SettingExcluded,
 	"copy/location", "share/url",
 }

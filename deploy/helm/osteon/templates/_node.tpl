@@ -9,7 +9,6 @@ env:
   {{- if (.Values.hl7).port }}
   - {name: OSTEON_HL7, value: "0.0.0.0:2575"}
   {{- end }}
-  - {name: OSTEON_NEW_NODE_HTTP_AUTH, value: "true"} # a node on an existing volume keeps its behaviour
   {{- if (.Values.copy).ca }}
   - {name: SSL_CERT_DIR, value: /copy-ca} # in addition to the image's bundle
   {{- end }}

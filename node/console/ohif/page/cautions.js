@@ -8,7 +8,7 @@ import { dicomWeb } from "./session.js";
 const cautions = () => [
   ["patient-in-question", t("The patient of this study is in question. Ask a curator.")],
   ["mixed-patients", t("Some images of this study name another patient. Ask a curator.")],
-  ["newer-version-waits", t("A device has sent this study again with changes. You see the earlier version.")],
+  ["newer-version-waits", t("A device has changed or rejected images of this study. You see the earlier version.")],
   ["images-missing", t("This study is incomplete. Some announced images have not arrived.")],
   ["incomplete", t("This study is incomplete. The old archive did not send all of its images.")],
   ["node-unheard", t("A part of the archive does not answer. The newest images of this study may be missing.")],

@@ -6,7 +6,7 @@ import { t, translate } from "../lib/language.js";
 
 /** @import {Bundle} from "./bundle.js" */
 
-/** @typedef {{expires: string, bytes_left: number, piece_bytes: number, copies: number, kept_days: number}} Terms */
+/** @typedef {{expires: string, bytes_left: number, piece_bytes: number, copies: number}} Terms */
 /** @typedef {{id: string, stored: number, pieces: number}} Progress */
 /** @typedef {{id: string, mark: number} | null} Unfinished */
 
@@ -107,6 +107,14 @@ function remember(upload) {
 /** @returns {boolean} */
 export function hasUnfinished() {
   return unfinished !== null;
+}
+
+/**
+ * @param {Bundle} bundle
+ * @returns {boolean} whether sending it continues the unfinished upload
+ */
+export function resumes({ mark }) {
+  return unfinished?.mark === mark;
 }
 
 /**

@@ -11,7 +11,7 @@ import { dropZone } from "../pages/import/files.js";
 import { bundle } from "./bundle.js";
 import { panel } from "./gate.js";
 import { showLetterhead } from "./letterhead.js";
-import { ask, cancel, hasUnfinished, secret, sendBundle } from "./sender.js";
+import { ask, cancel, hasUnfinished, resumes, secret, sendBundle } from "./sender.js";
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Source} from "../pages/import/files.js" */
@@ -38,6 +38,8 @@ const zone = dropZone(new AbortController().signal, offer, {
 });
 /** @type {Terms} */
 let terms;
+/** @type {number | undefined} the mark of the bundle that the message is about */
+let described;
 
 /** @param {...Content} content */
 function show(...content) {
@@ -51,9 +53,7 @@ function showStep(...content) {
     : t("Files that arrive are stored encrypted on the hospital's server.");
   show(pageHeader(t("Send your images"), { lead: t("You need no account and no app.") }), content,
     h("div", { class: "stack tight" },
-      note(where, " ", t("Staff check them before they enter a patient's record."), " ",
-        tn(terms.kept_days, "Files that nobody accepts are deleted after {{count}} day, so keep your originals.",
-          "Files that nobody accepts are deleted after {{count}} days, so keep your originals.")),
+      note(where, " ", t("Staff check them before they enter a patient's record.")),
       !isSecureContext && banner("warn", t("This connection is not encrypted"),
         h("p", null, t("Others in the network could read your files on their way. Ask the hospital for an https link."))),
       note(t("This link works until {{time}}. It cannot show any images.", { time: moment(terms.expires) }))));
@@ -89,13 +89,16 @@ async function offer(listing) {
     return;
   }
   const chosen = bundle(entries);
+  if (chosen.mark !== described) message.value = ""; // it may name another patient
+  described = chosen.mark;
   const unread = sources.filter(({ file }) => !file);
   showStep(card({ title: chosen.label },
     h("p", null, `${tn(entries.length, "{{count}} file", "{{count}} files")}, ${bytes(chosen.content.size)}`),
     unread.length > 0 && banner("warn", tn(unread.length, "{{count}} file cannot be read, and will not be sent",
       "{{count}} files cannot be read, and will not be sent"),
       h("p", null, t("The first is {{path}}. The disc may be damaged.", { path: unread[0].path }))),
-    field(t("Message"), message, t("Optional. The patient's name, date of birth and phone number help the staff.")),
+    resumes(chosen) ? note(t("This upload goes on with the message that you wrote for it."))
+      : field(t("Message"), message, t("Optional. The patient's name, date of birth and phone number help the staff.")),
     row(button(t("Send"), () => send(chosen), { kind: "primary", icon: "upload" }), button(t("Back"), () => start()))));
 }
 

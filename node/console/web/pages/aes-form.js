@@ -179,7 +179,7 @@ function connectionEditor(ae) {
       shown,
     ],
     read() {
-      // The node reads an empty list as "all services".
+      // The node reads an empty list as the default services.
       if (allowed.read().length === 0) throw new Error("Choose at least one thing that the device may do");
       const [address = "", ...fallbacks] = valuesOf(addresses);
       return { address, addresses: fallbacks, from: valuesOf(from), services: allowed.read() };

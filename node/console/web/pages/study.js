@@ -54,7 +54,7 @@ export default function studyPage({ params: { uid }, signal }) {
         t("The study may be another person's. Quality control says why.")),
       series.some((one) => one.stray) && cautionBanner(t("Some images name another patient"), t("Their series are marked.")),
       is.resent && cautionBanner(t("A newer version of this study waits"),
-        t("A device has sent it again with changes. You see the earlier version.")),
+        t("A device has changed or rejected images of this study. You see the earlier version.")),
       partBanners(series, is),
       text(study, "00080056") === "UNAVAILABLE" && banner("bad", t("Images of this study are unavailable here"),
         h("p", null, t("They are stored on nodes that this node cannot reach now. Use another site, or try again later."))),

@@ -3,7 +3,7 @@
 import { get, post, remove } from "../lib/api.js";
 import { confirmChange, formDialog, showDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { field, select } from "../lib/form.js";
+import { field, input, select } from "../lib/form.js";
 import { day } from "../lib/format.js";
 import { load } from "../lib/load.js";
 import { href } from "../lib/route.js";
@@ -56,7 +56,8 @@ function rolesOf(token) {
  * @param {Token} token
  * @returns {Content}
  */
-function expiry({ expires }) {
+function expiry({ expires, lent, creator_removed: isOrphan }) {
+  if (lent && isOrphan) return badge("warn", "Ended with its maker");
   if (!expires) return "Never";
   return Date.parse(expires) < Date.now() ? badge("warn", `Expired on ${day(expires)}`) : day(expires);
 }
@@ -67,6 +68,7 @@ export async function createToken() {
     { placeholder: "viewer" });
   const valid = select([["1d", "A day"], ["30d", "30 days"], ["365d", "A year"], ["0s", "Until it is revoked"]],
     "365d");
+  const from = input({ placeholder: "10.1.2.4" });
   const roles = checkboxes("Roles", tokenRoles, ["read"]);
   const limits = limitsEditor({});
   const searches = checkboxes("Searches", { links: ["Follow patient links", "Also finds linked identities"] }, []);
@@ -75,6 +77,7 @@ export async function createToken() {
     wide: true,
     content: [
       columns(field("Name", name, nameHint), field("Valid for", valid)),
+      field("Addresses of the system", from, "The token then works only from there, and outlives you. Without them, it works only while you are an admin."),
       roles.content, searches.content, limits.content,
     ],
     verb: "Create token",
@@ -82,7 +85,7 @@ export async function createToken() {
       if (roles.read().length === 0) throw new Error("Choose at least one role");
       const created = await post("/api/v1/http-tokens", {
         name: name.value.trim(), valid: valid.value, roles: roles.read(), ...limits.read(),
-        follow_links: searches.read().length > 0,
+        follow_links: searches.read().length > 0, from: from.value.split(/[\s,;]+/).filter(Boolean),
       });
       showDialog({
         title: `The token ${created.name}`,

@@ -28,12 +28,18 @@ const doubtTitles = {
   "other-issuer": "A report with the accession number of another hospital",
   "moved-report": "A report that may be about another patient",
   "other-person": "A message describes another person",
+  "failed-message": "An HL7 message that was not applied",
+  "waiting-report": "A report without images",
+  "waiting-upload": "An upload that nobody has accepted",
+  "rejection-note": "A rejection note from outside the study or its hospital",
 };
 
 /** @type {Record<string, [label: string, effect: string]>} */
 const doubtAnswers = {
   link: ["Link them", "They are one person. Both keep their IDs, and the timeline shows all their studies."],
-  apply: ["Apply the message", "The message is right. It is replayed, and changes the patient as it says."],
+  apply: ["Apply the message", "The message is right. It is replayed, and changes the records as it says."],
+  reject: ["Reject the objects", "The note is right. What it names is hidden, and can be restored."],
+  drop: ["Drop it", "Nobody needs it. It is not filed, and the log keeps its message for 30 days from its arrival."],
   keep: ["Change nothing", "The records stay as they are, and this question is not asked again."],
 };
 

@@ -30,7 +30,7 @@ export function inbox(signal) {
           [h("a", { href: review(u) }, u.name), note(`${bytes(u.bytes)}, ID ${u.id}`)] },
         { title: "State", cell: (u) => [
           badge(...states[u.state]), " ", u.erased && badge("warn", "Delays an erasure"),
-          note(`kept until ${day(u.expires)}`),
+          u.expires && note(`kept until ${day(u.expires)}`),
         ] },
         { title: "Link", class: "wraps", cell: (u) => [u.note, note(`by ${u.creator}`)] },
         { title: "Arrived", class: "nowrap", cell: (u) => ago(u.arrived) },

@@ -100,7 +100,7 @@ function review(upload, signal) {
         optional.length > 0 && group("Also import these documents",
           optional.map((line, i) => choice(`${line.name} (${bytes(line.bytes ?? 0)})`, boxes[i]))),
         contents.skipped.length + optional.length > 0
-          && note("Documents and passed-over files that you do not import are deleted with the upload."
+          && note("If you tick no document, the upload stays. Otherwise the other documents and the passed-over files are deleted with it."
             + (erased ? "" : " Download the upload to read them first."))),
       card({}, people.element, all.images.length + all.documents.length === 0
         ? empty("There is nothing to import", "No DICOM file and no document was found.")
