@@ -556,3 +556,38 @@ func TestRecordOfAnArrivalAfterDeletionIsNotReleased(t *testing.T) {
 		t.Errorf("held %t, released %t", held, info.Released)
 	}
 }
+
+func TestADeletionEndsAfterThirtyDays(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
+		d.RingTime = func(context.Context) (time.Time, error) { return time.Now().AddDate(0, 0, int(ahead.Load())), nil }
+	})
+	a, ctx := c.nodes[0], t.Context()
+	deletions := curate.Deletions{Service: a.archive.Curation()}
+	for _, study := range []string{"1.2.3", "1.2.4", "1.2.5"} {
+		a.mustPut(object(t, study, study+".1", study+".1.1", 1000, "P1"))
+		if err := deletions.Begin(ctx, administrator, curate.Removal{Study: study}, "test", true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := a.archive.Hold(ctx, administrator, "1.2.5", "a lawsuit")
+	if err = errors.Join(err, a.archive.Restore(ctx, administrator, curate.Removal{Study: "1.2.4"})); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		days int64
+		want string
+	}{{29, "345"}, {31, "45"}} {
+		ahead.Store(step.days)
+		err, got := deletions.Finish(ctx), ""
+		for _, n := range []string{"3", "4", "5"} {
+			if _, err := a.archive.Ring().Records().Reader().Study(ctx, "1.2."+n); err == nil {
+				got += n
+			}
+		}
+		if err != nil || got != step.want {
+			t.Errorf("after %d days the studies %s are stored, want %s: %v", step.days, got, step.want, err)
+		}
+	}
+}

@@ -49,6 +49,11 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 		return nil, err
 	}
 	env = m.Env()
+	if marker := m.Path(drainedMarker); statefile.Exists(env.FS, marker) { // the node takes stores again
+		if err := errors.Join(env.FS.Remove(marker), statefile.SyncDir(env.FS, cfg.Dir)); err != nil {
+			return nil, errors.Join(err, m.Close())
+		}
+	}
 	n := &Node{cfg: cfg, env: env, member: m, registry: auth.NewRegistry(registryConfig(cfg, env, m.Catalog()))}
 	n.ended = make(chan error, 1)
 	n.providers = idp.NewRegistry(n.member.Catalog(), n.env)

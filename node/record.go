@@ -18,11 +18,12 @@ import (
 const gapMarker = "audit.gap"
 
 // newRecorder connects the archive's guard to the audit log. The archive is opened afterwards.
-func (n *Node) newRecorder(store recorder.Store) *recorder.Recorder {
+func (n *Node) newRecorder(store *audit.Store) *recorder.Recorder {
 	self, fs, marker := n.member.Self(), n.member.Env().FS, n.member.Path(gapMarker)
 	return recorder.New(recorder.Config{
 		Store: store, Node: self.Name, Site: string(self.Site), Refuse: n.cfg.Audit.Refuses(), Now: n.env.Now, Log: n.env.Log,
 		Jobs: n.member.Jobs(), KeepQueries: n.cfg.Audit.Syslog.To != "",
+		Unwritten: store.Unwritten, HandOver: n.audit.replicas.HandOver,
 		PatientOf: func(ctx context.Context, uid string) catalog.PatientKey {
 			return patientOf(ctx, n.archive.Backlog(), uid)
 		},

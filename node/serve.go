@@ -25,13 +25,16 @@ const reopenPause = time.Second
 // whenever Serve returns member.ErrReopen or its disk has stalled for a short time, and returns any
 // other error. A node that cannot get its root key stays up, sealed, until the key arrives.
 func Run(ctx context.Context, cfg config.Config, env config.Env) error {
+	if err := leave(cfg, env, nil); err != nil {
+		return err
+	}
 	for {
 		n, err := openUnsealed(ctx, cfg, env)
 		if n == nil {
-			return err
+			return leave(cfg, env, err)
 		}
 		if err = n.serve(ctx, failoverMax); !errors.Is(err, member.ErrReopen) || ctx.Err() != nil {
-			return err
+			return leave(cfg, env, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -158,6 +161,7 @@ func (n *Node) windDown(ctx context.Context, stopFront, stopWork func()) error {
 	if err := n.backups.Extend(last); err != nil {
 		n.env.Log.Warn("last changes not backed up; the next start does that", "err", err)
 	}
+	n.markDrained(context.WithoutCancel(ctx))
 	err := n.archive.Close()
 	n.audit.announceStop(ctx, n.env.Log)
 	n.audit.close(ctx, n.member)

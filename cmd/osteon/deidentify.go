@@ -98,7 +98,13 @@ type profileAddCmd struct {
 }
 
 func (c profileAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	return c.store(ctx, g, deid.Profile{Name: c.Name}, c.edit(), client.AddProfile)
+	return c.store(ctx, g, deid.Profile{Name: c.Name}, c.edit(), func(ctx context.Context, p deid.Profile) (deid.Profile, error) {
+		p, err := client.AddProfile(ctx, p)
+		if p.KeepsIdentity() && err == nil {
+			fmt.Fprintln(g.stderr, "Warning: the files of this profile name their patient, and say Patient Identity Removed NO.")
+		}
+		return p, err
+	})
 }
 
 type profileSetCmd struct {
@@ -106,6 +112,7 @@ type profileSetCmd struct {
 	profileFlags
 	Reset      []string `sep:"none" help:"Remove the exception for an attribute. Repeat for more." placeholder:"ATTRIBUTE"`
 	RemoveMask []int    `help:"Remove the mask with this number, as osteon deidentify profile show lists it." placeholder:"N"`
+	DryRun     bool     `help:"Say how much more would leave, and change nothing."`
 }
 
 func (c profileSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
@@ -117,7 +124,19 @@ func (c profileSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 	if err != nil {
 		return err
 	}
-	return c.store(ctx, g, p, edit, client.ReplaceProfile)
+	return c.store(ctx, g, p, edit, func(ctx context.Context, p deid.Profile) (deid.Profile, error) {
+		wider, err := client.RehearseProfile(ctx, p)
+		if err == nil && !c.DryRun {
+			p, err = client.ReplaceProfile(ctx, p)
+		}
+		if wider.Warning != "" && err == nil {
+			fmt.Fprintln(g.stderr, "Warning:", term.Escape(wider.Warning))
+		}
+		if c.DryRun && err == nil {
+			fmt.Fprintln(g.stderr, "Nothing was changed.")
+		}
+		return p, err
+	})
 }
 
 type profileShowCmd struct{ profileName }

@@ -53,6 +53,11 @@ func TestF37NodesLeaveUnderLoad(t *testing.T) {
 		t.Errorf("remove: %+v, want the AE that has called c2", change)
 	}
 	r.awaitEvent("down", "c2")
+	for _, name := range []string{"root.key", "link.key", "vault", "catalog"} {
+		if _, err := os.Stat(filepath.Join(r.node("c2").Dir, name)); !os.IsNotExist(err) {
+			t.Errorf("the drained and removed node still has %s: %v", name, err)
+		}
+	}
 
 	a2 := r.node("a2")
 	r.kill(a2)

@@ -20,7 +20,7 @@ func unconfirmedMove(t *testing.T) (r *loneRing, question string) {
 	r.put("2.25.3.1", "CT", "", "C", "GAMMA^CARL")
 	r.put("2.25.1.1", "CT", "", "A", "ALPHA^ANNA")
 	r.run("study", "move", "2.25.1", "--patient", "C", "--reason", "test")
-	r.run("study", "delete", "2.25.1", "--instance", "2.25.1.1", "--force", "--reason", "test")
+	r.deleted("2.25.1", "2.25.1.1")
 	r.put("2.25.1.2", "CT", "", "B", "BETA^BORIS")
 	return r, regexp.MustCompile(`move-\w+`).FindString(osteon(t, "qc", "list", "--dir", r.at.Dir).out)
 }
@@ -70,7 +70,7 @@ func TestAnUnconfirmedMoveDoesNotLeaveWithoutAWarning(t *testing.T) {
 	const study, cause = "2.25.1", "must confirm"
 	r, question := unconfirmedMove(t)
 	peer := startLoneRing(t, t.TempDir(), "peer", "a", "init")
-	r.run("ae", "add", "OSTEON", "--address", peer.at.DIMSE, "--notify", "studies")
+	r.run("ae", "add", "OSTEON", "--address", peer.at.DIMSE, "--notify", "studies", "--allow", "query,retrieve")
 
 	if got := r.retrieve(study+`\2.25.3`, "OSTEON"); got.Counters != (dimse.Counters{Completed: 1, Failed: 1}) || !strings.Contains(got.ErrorComment, cause) {
 		t.Errorf("C-MOVE with another study: %+v", got)

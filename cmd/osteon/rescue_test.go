@@ -56,7 +56,7 @@ func TestRescueWithoutARing(t *testing.T) {
 		t.Errorf("durability: got %+v", likely)
 	}
 	var drill safety.DrillReport
-	if must(t, &drill, "drill", "--lose", "site="+r.nodes[1].Site, "--studies", "50", "--dir", a.Dir); !drill.Good || drill.Studies != 3 || drill.Instances != len(stored) {
+	if must(t, &drill, "drill", "--lose", "site="+r.nodes[1].Site, "--studies", "50", "--dir", a.Dir); !drill.Good || drill.Studies != 3 || drill.Instances != len(stored)+1 { // the deletion waits
 		t.Errorf("drill: got %+v", drill)
 	}
 	if last, err := strconv.ParseFloat(a.metrics()["osteon_drill_last_good_seconds"], 64); err != nil || last < float64(drill.At.Unix()) {
@@ -138,7 +138,7 @@ func TestRescueWithoutARing(t *testing.T) {
 	}
 	var report rescue.Report
 	must(t, &report, "rescue", "--shards", a.Dir, "--shards", r.nodes[2].Dir, "--original", "--out", filepath.Join(dir, "own"))
-	if report.Instances != len(stored)+1 || report.Journalled != 1 || report.LostPacks != 0 {
+	if report.Instances != len(stored)+2 || report.NotWritten != 1 || report.Journalled != 1 || report.LostPacks != 0 {
 		t.Errorf("rescue with the nodes' own keys: got %+v", report)
 	}
 	audited := func(out string) {
@@ -158,7 +158,7 @@ func TestRescueWithoutARing(t *testing.T) {
 	}
 	report = rescue.Report{}
 	must(t, &report, "rescue", "--shards", a.Dir, "--shards", r.nodes[2].Dir, "--identity", identity, "--out", out)
-	if report.Instances != len(stored)+1 || report.Deleted != 1 || report.LostPacks != 0 || report.Corrected != 3 || !slices.Equal(report.Held, []string{stored[len(stored)-1].study}) {
+	if report.Instances != len(stored)+2 || report.NotWritten != 1 || report.LostPacks != 0 || report.Corrected != 4 || !slices.Equal(report.Held, []string{stored[len(stored)-1].study}) {
 		t.Errorf("rescue: got %+v", report)
 	}
 	whole(out, append(stored[3:], fresh)...)
@@ -185,8 +185,11 @@ func TestRescueWithoutARing(t *testing.T) {
 	}
 	report = rescue.Report{}
 	must(t, &report, "rescue", "--shards", a.Dir, "--shards", r.nodes[2].Dir, "--identity", identity, "--original", "--store", next.AET+"@"+next.DIMSE, "--out", filepath.Join(dir, "stored"))
-	if report.Instances != len(stored)+1 || report.LostPacks != 0 {
+	if report.Instances != len(stored)+2 || report.LostPacks != 0 {
 		t.Errorf("rescue into the new ring: got %+v", report)
+	}
+	if _, err := get(t.Context(), &next.testNode, deleted); err == nil {
+		t.Error("the new ring serves an instance whose deletion waited in the old one")
 	}
 	for _, in := range stored[3:] {
 		r.checkReadable(&next.testNode, in)

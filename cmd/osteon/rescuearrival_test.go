@@ -84,6 +84,12 @@ func (r *loneRing) decide(commands ...catalog.Command) {
 	r.check(r.Member().Do(r.t.Context(), r.Member().System(), commands...))
 }
 
+// deleted deletes a study or some of its instances as the ring does when the 30 days of a deletion are over.
+func (r *loneRing) deleted(study string, instances ...string) {
+	r.t.Helper()
+	r.decide(catalog.Delete{Removal: catalog.Removal{Study: study, Instances: instances}, Why: "test", Shown: true})
+}
+
 // put stores an object without issuer and character set. Its study is uid without the last number.
 func (r *loneRing) put(uid, ae, issuer, id, name string) {
 	r.t.Helper()
@@ -255,7 +261,7 @@ func TestRescueByTheFolderBackup(t *testing.T) {
 	old.put("2.25.2.1", "CT", "", "2", "DELETED")
 	old.seal(1, 2)
 	old.check(os.CopyFS(filepath.Join(saved, "shards"), os.DirFS(in("shards"))))
-	old.run("study", "delete", "2.25.2", "--reason", "test", "--force")
+	old.deleted("2.25.2")
 	old.await("the backups exist", func() bool {
 		_, err := os.Stat(in("backup/node"))
 		return err == nil && !old.Keys().EscrowWritten().IsZero()

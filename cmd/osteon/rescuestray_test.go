@@ -28,7 +28,7 @@ func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
 	old.check(err)
 	old.run("backup", older, "--to", escrow.Recipients[0])
 	for _, uid := range []string{"2.25.1.1", "2.25.2.1", "2.25.2.3"} {
-		old.run("study", "delete", uid[:len(uid)-2], "--instance", uid, "--force", "--reason", "test")
+		old.deleted(uid[:len(uid)-2], uid)
 	}
 	old.run("backup", newer, "--to", escrow.Recipients[0])
 	old.ransack("shards")
@@ -71,7 +71,7 @@ func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 		ID: [16]byte{1}, Kind: catalog.MoveSeries, Study: "2.25.1", Series: "2.25.1.9", ToUID: "2.25.2", Why: "test",
 	}})
 	old.run("study", "move", "2.25.1", "--patient", "C", "--reason", "test")
-	old.run("study", "delete", "2.25.1", "--instance", "2.25.1.1", "--force", "--reason", "test")
+	old.deleted("2.25.1", "2.25.1.1")
 	escrow, err := old.Keys().Escrow()
 	old.check(err)
 	old.run("backup", backup, "--to", escrow.Recipients[0])

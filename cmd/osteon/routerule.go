@@ -67,6 +67,7 @@ type routeSetCmd struct {
 	routeFlags
 	Identified bool `help:"Stop de-identifying, and send the studies as they are."`
 	On         bool `help:"Turn the route on, for the studies that become stable from now on."`
+	DryRun     bool `help:"Say how much more would leave, and change nothing."`
 }
 
 func (c routeSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
@@ -87,11 +88,19 @@ func (c routeSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) 
 	if r == (route.Request{Name: c.Name}) {
 		return fmt.Errorf("%w: name what to change, such as --when, --to or --off", term.ErrUsage)
 	}
-	s, err := client.SetRoutingRule(ctx, c.Name, r)
+	set := client.SetRoutingRule
+	if c.DryRun {
+		set = client.RehearseRoutingRule
+	}
+	s, err := set(ctx, c.Name, r)
 	if err != nil {
 		return err
 	}
-	return g.print(s, func(w io.Writer) { printRoutes(w, s) })
+	return g.print(s, func(w io.Writer) {
+		if printRoutes(w, s); c.DryRun {
+			fmt.Fprintln(w, "\nNothing was changed.")
+		}
+	})
 }
 
 type routeListCmd struct{}
@@ -119,6 +128,9 @@ func printRoutes(w io.Writer, list ...route.Status) {
 	}
 	t.flush()
 	for _, s := range list {
+		if s.Widening != nil {
+			fmt.Fprintf(w, "\nWarning: %s\n", term.Escape(s.Widening.Warning))
+		}
 		if s.Mistake != "" {
 			fmt.Fprintf(w, "\nThe condition of %s is wrong: %s.\n", term.Escape(s.Name), term.Escape(s.Mistake))
 		}

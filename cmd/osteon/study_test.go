@@ -46,6 +46,7 @@ func startClinic(t *testing.T, s *served, changes ...func(*config.Config)) *clin
 	if err != nil {
 		t.Fatal(err)
 	}
+	cfg.HTTP.Trial = true
 	// A slow test still finds its studies unsealed.
 	cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(time.Hour), config.Duration(time.Hour)
 	for _, change := range changes {

@@ -202,3 +202,16 @@ func (s *Store) flush() error {
 	s.queue.written += int64(len(entries))
 	return nil
 }
+
+// Unwritten returns the records that Append has accepted and that are not durable, without mere counts.
+func (s *Store) Unwritten() (list []Record) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, e := range s.queue.entries {
+		if r, ok := decodeEntry(e.entry); ok && r.AddsTo == nil && e.log == s.queue.log {
+			r.Log, r.Index = e.log, s.queue.next-int64(len(s.queue.entries)-i)
+			list = append(list, r)
+		}
+	}
+	return list
+}

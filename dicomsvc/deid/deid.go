@@ -242,7 +242,9 @@ func (c *Cleaner) stamp(d *dicom.Dataset, plan pixelPlan, earlier string) {
 	if plan.allowed {
 		method = append(method, "Pixels or document not cleaned")
 	}
-	d.SetStrings(dicom.PatientIdentityRemoved, "YES")
+	if d.SetStrings(dicom.PatientIdentityRemoved, "YES"); c.profile.KeepsIdentity() {
+		d.SetStrings(dicom.PatientIdentityRemoved, "NO")
+	}
 	d.SetStrings(dicom.DeidentificationMethod, method...)
 	dicom.SetItems(d, dicom.DeidentificationMethodCodeSequence, codes...)
 	dates := "MODIFIED"

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -280,4 +281,39 @@ func (m Mask) check() error {
 		}
 	}
 	return nil
+}
+
+// Beyond names what p lets out and old does not.
+func (p Profile) Beyond(old Profile) (more []string) {
+	note := func(isNew bool, text string) {
+		if isNew {
+			more = append(more, text)
+		}
+	}
+	for _, o := range p.Options {
+		note(!slices.Contains(old.Options, o), string(o))
+	}
+	for _, allowed := range p.Allow {
+		note(!slices.Contains(old.Allow, allowed), allowed)
+	}
+	for _, e := range p.Exceptions {
+		note(e.Action == Keep && !slices.Contains(old.Exceptions, e), e.Attribute)
+	}
+	for _, e := range old.Exceptions {
+		note(e.Action != Keep && !slices.ContainsFunc(p.Exceptions, func(now Exception) bool { return now.Attribute == e.Attribute }), e.Attribute)
+	}
+	note(slices.ContainsFunc(p.Trusted, func(d Device) bool { return !slices.Contains(old.Trusted, d) }), "the images of a trusted device")
+	note(len(p.Masks)+len(old.Masks) > 0 && !reflect.DeepEqual(p.Masks, old.Masks), "images with other masks")
+	return more
+}
+
+// KeepsIdentity reports whether p keeps an attribute that names the patient.
+func (p Profile) KeepsIdentity() bool {
+	return slices.ContainsFunc(p.Exceptions, func(e Exception) bool {
+		tag, _ := e.Tag()
+		return e.Action == Keep && slices.Contains([]dicom.Tag{
+			dicom.PatientName, dicom.PatientID, dicom.OtherPatientNames, dicom.OtherPatientIDsSequence, dicom.PatientBirthName,
+			dicom.PatientAddress, dicom.PatientTelephoneNumbers,
+		}, tag)
+	})
 }

@@ -276,6 +276,26 @@ func TestACorrectionLeavesOutTheImagesWhoseSendWasCancelled(t *testing.T) {
 	})
 }
 
+func TestAChangeThatLetsMoreOutSaysSo(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		w.post("deidentify/profiles", `{"name":"trial"}`)
+		w.routed(`"when":"true","profile":"trial"`)
+		w.store("CT", "2.25.102", 1, 1, dicom.Modality, "MR")
+		for request, want := range map[string]string{
+			`POST /dry-run/routes/ai {"profile":""}`:                                                               "Of the 2 newest studies, 2 more would go to AI with the patient's identity",
+			`POST /dry-run/routes/ai {"when":"'MR' in modalities"}`:                                                `"failed":0}`,
+			`POST /dry-run/deidentify/profiles/trial {"exceptions":[{"attribute":"PatientName","action":"keep"}]}`: "send 2 of the 2 newest studies. The files name their patient",
+		} {
+			if got := w.ask(officer, 200, request).Body.String(); !strings.Contains(got, want) {
+				w.Errorf("%s: got %s, want %s", request, got, want)
+			}
+		}
+		if got := w.ask(officer, 200, "GET /routes").Body.String(); !strings.Contains(got, `"profile":"trial"`) || !strings.Contains(got, `"when":"true"`) {
+			w.Errorf("a dry run has changed the route: %s", got)
+		}
+	})
+}
+
 func TestAnOpenEntryIsCheckedAgainstItsRoute(t *testing.T) {
 	t.Parallel()
 	for why, change := range map[string]string{"is off": `{"on":false}`, "another profile": `{"profile":"basic"}`, "no longer meets": `{"when":"false"}`} {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"osteon/erasure"
 	"osteon/raft/catalog"
@@ -51,10 +52,12 @@ func (r *run) served(ctx context.Context, in *erasure.ManifestInstance) (isServe
 
 // mayHaveShown reports whether the ring may have shown a version that rescue sets apart. A version that
 // the catalog lacks may be a device's correction, and an expired image may have been sent again.
-func (r *run) mayHaveShown(ctx context.Context, in *erasure.ManifestInstance, rejected catalog.Reason, isKnown bool) bool {
+func (r *run) mayHaveShown(ctx context.Context, in *erasure.ManifestInstance, out leaving, isKnown bool) bool {
+	rejected := out.rejected
+	isDeleted := slices.ContainsFunc(r.rejections.causes[instanceName{out.study, out.uid}], func(c cause) bool { return c.reason == catalog.RejectedForQuality })
 	if r.cfg.Catalog == nil {
 		return true
-	} else if rejected != 0 && rejected != catalog.RejectedAsExpired {
+	} else if rejected != 0 && (rejected != catalog.RejectedAsExpired || isDeleted) {
 		return false
 	}
 	_, err := r.cfg.Catalog.Find(ctx, in.Version)

@@ -161,8 +161,10 @@ func (r *run) rejection(ctx context.Context, study string, in *erasure.ManifestI
 		}
 	}
 	// An expired image that arrives again is shown, so a person's decision does not keep it hidden.
+	// A deletion that waits has the reason quality too, which does.
 	hides := func(c cause) bool {
-		return c.reason == reason && (c.note != instanceName{} || reason != catalog.RejectedAsExpired)
+		return c.reason == reason && (c.note != instanceName{} || reason != catalog.RejectedAsExpired) ||
+			reason == catalog.RejectedAsExpired && c.reason == catalog.RejectedForQuality
 	}
 	return reason, slices.ContainsFunc(causes, hides) &&
 		!slices.ContainsFunc(causes, func(c cause) bool { return rs.unsent[c.note] })

@@ -157,7 +157,7 @@ func (r *run) save(ctx context.Context, in *erasure.ManifestInstance, out leavin
 		r.report.Further++
 	}
 	if isShown = folder == ""; !isShown && r.cfg.Rejected == "" {
-		if r.report.NotWritten++; folder == questionedDir || r.mayHaveShown(ctx, in, out.rejected, isKnown) {
+		if r.report.NotWritten++; folder == questionedDir || r.mayHaveShown(ctx, in, out, isKnown) {
 			r.report.NotWrittenInDoubt++
 		}
 		return false, false, nil

@@ -93,7 +93,11 @@ func (s *Service) Test(ctx context.Context, by catalog.Principal, t Trial) (r Re
 		r.When = t.When
 	}
 	for _, uid := range uids {
-		st, err := s.readStudy(ctx, uid)
+		read := s.newWork
+		if t.Study != "" { // for its fields
+			read = s.readStudy
+		}
+		st, err := read(ctx, uid)
 		if err != nil {
 			return Report{}, err
 		}

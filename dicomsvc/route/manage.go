@@ -33,6 +33,8 @@ type Request struct {
 	On *bool `json:"on,omitempty"`
 	// Match gives the condition without CEL, in place of When.
 	Match *Match `json:"match,omitempty"`
+
+	isDryRun bool
 }
 
 // A Status is a rule and what it has done since it was turned on.
@@ -50,6 +52,8 @@ type Status struct {
 	Mistake string `json:"mistake,omitempty"`
 	// Match is the condition as criteria, if it has that form.
 	Match *Match `json:"match,omitempty"`
+	// Widening is set in the answer to a change that lets more out.
+	Widening *Widening `json:"widening,omitempty"`
 }
 
 // A Fault is a study that was not routed, because the condition could not be evaluated.
@@ -145,7 +149,13 @@ func (s *Service) Add(ctx context.Context, by catalog.Principal, req Request) (s
 	return st, err
 }
 
-// Set changes a rule. Studies that it has already queued keep their destination and profile.
+// Rehearse returns what Set would, and changes nothing.
+func (s *Service) Rehearse(ctx context.Context, by catalog.Principal, name string, req Request) (Status, error) {
+	req.isDryRun = true
+	return s.Set(ctx, by, name, req)
+}
+
+// Set changes a rule. A study that it has already queued leaves only if it fits the changed rule.
 // Errors: those of Add, and status.ErrNotFound.
 func (s *Service) Set(ctx context.Context, by catalog.Principal, name string, req Request) (st Status, err error) {
 	err = s.change(ctx, by, "change route", name, func(call *access.Call, name string) error {
@@ -243,6 +253,20 @@ func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, r
 		}
 	}
 	call.Object += r.auditText(req.On)
+	cursor, err := s.get(ctx, shelfCursor, r.Name, "")
+	next, was := Status{Rule: r.Rule, On: turnsOn || cursor.base != 0 && !turnsOff}, old.Rule
+	if cursor.base == 0 {
+		was.When = ""
+	}
+	if next.On && err == nil {
+		next.Widening, err = s.wideningOf(ctx, was, r.Rule)
+	}
+	if err != nil {
+		return Status{}, err
+	} else if req.isDryRun {
+		call.Operation = "test route"
+		return next, nil
+	}
 	r.Changed, r.ChangedBy = s.cfg.Now().UTC(), call.Who.Name
 	owner, err := s.cfg.Ring.Records().Source(ctx).Owner(call.Who)
 	if r.Owner = owner; err != nil {
@@ -272,7 +296,9 @@ func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, r
 	if err != nil {
 		return Status{}, err
 	}
-	return s.status(ctx, r.Rule)
+	st, err := s.status(ctx, r.Rule)
+	st.Widening = next.Widening
+	return st, err
 }
 
 // auditText describes where a rule sends. It omits a webhook's path, which can hold a token.

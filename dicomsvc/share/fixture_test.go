@@ -30,6 +30,9 @@ var sender = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "sender"}
 
 // A door is the links of one simulated node.
 type door struct {
+	// by and device are who stores, unless a person imports.
+	by     catalog.Principal
+	device string
 	*testing.T
 	machine  *nodetest.Node
 	projects *project.Service
@@ -93,7 +96,7 @@ func (d *door) store(name, syntax, study, n, patient string, edits ...func(*dico
 	const groupLength = 128 + 4 + 8
 	body := file[groupLength+4+int(binary.LittleEndian.Uint32(file[groupLength:])):]
 	a := d.machine.Node().Archive()
-	_, err := a.Put(d.Context(), ingest.PutRequest{Principal: sender, Issuer: d.issuer, TransferSyntaxUID: syntax, Body: bytes.NewReader(body)})
+	_, err := a.Put(d.Context(), ingest.PutRequest{Principal: cmp.Or(d.by, sender), CallingAE: d.device, Issuer: d.issuer, TransferSyntaxUID: syntax, Body: bytes.NewReader(body)})
 	d.must(err)
 	d.must(a.Backlog().AwaitStudy(d.Context(), study))
 	return "dicom-web/studies/" + study + "/series/" + study + "." + n + "/instances/" + study + "." + n + ".1"

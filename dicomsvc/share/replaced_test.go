@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/hl7"
@@ -113,6 +115,48 @@ func TestStaffGetADevicesReplacedReportWithTheMark(t *testing.T) {
 		for path, isReplaced := range map[string]bool{oldest: true, current: false} {
 			if text := d.get(b, path+"/rendered", 200); strings.Contains(text, "Replaced") != isReplaced {
 				d.Errorf("%s reads:\n%s", path, text)
+			}
+		}
+	})
+}
+
+func TestALinkHasOnlyWhatWasAcquiredSignedOrImported(t *testing.T) {
+	const exam, capture, pdf = "2.25.75", "1.2.840.10008.5.1.4.1.1.7", "1.2.840.10008.5.1.4.1.1.104.1"
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		d := doors[0]
+		d.device = "CT"
+		d.storeCT(exam, "ELM")
+		b := d.create(share.Request{Studies: []string{exam}})
+		d.open(b, "")
+		derived := []any{dicom.ImageType, `DERIVED\SECONDARY`}
+		for i, row := range []struct {
+			sender  string
+			values  []any
+			isShown bool
+		}{
+			{"CT", derived, true}, {"AI", derived, false}, {"program", derived, false}, {"CT2", nil, true},
+			{"AI", []any{dicom.SOPClassUID, capture}, false}, {"CT", []any{dicom.SOPClassUID, capture}, false},
+			{"program", []any{dicom.SOPClassUID, capture}, false}, {"", []any{dicom.SOPClassUID, capture}, true},
+			{"SCOPE", []any{dicom.SOPClassUID, capture, dicom.Modality, "ES"}, true},
+			{"FILMS", []any{dicom.SOPClassUID, capture, dicom.ConversionType, "DF"}, true},
+			{"AI", []any{dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.66.4", dicom.Modality, "SEG"}, false},
+			{"AI", []any{dicom.SOPClassUID, pdf, dicom.Modality, "DOC"}, false}, {"program", []any{dicom.SOPClassUID, pdf, dicom.Modality, "DOC"}, false},
+			{"RIS", []any{dicom.SOPClassUID, pdf, dicom.Modality, "DOC", dicom.VerificationFlag, "VERIFIED"}, true},
+			{"", []any{dicom.SOPClassUID, pdf, dicom.Modality, "DOC"}, true},
+		} {
+			if d.by, d.device = sender, row.sender; row.sender == "program" {
+				d.by, d.device = catalog.Principal{Kind: catalog.PrincipalAnonymous, Door: access.DoorDICOMweb}, ""
+			}
+			n := fmt.Sprint(i + 10)
+			d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, exam, n, "ELM", func(set *dicom.Dataset) {
+				for _, el := range dicom.ItemWith(row.values...).Elements {
+					set.Set(el)
+				}
+			})
+			for _, listing := range []string{"series", "instances"} {
+				if strings.Contains(d.get(b, "dicom-web/studies/"+exam+"/"+listing, 200), exam+"."+n+`"`) != row.isShown {
+					d.Errorf("%v from %q is among the %s: %v", row.values, row.sender, listing, !row.isShown)
+				}
 			}
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 
+	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/route"
 )
 
@@ -53,4 +54,14 @@ func (a ruleClient) RemoveDeviceRule(ctx context.Context, name string) error {
 // TestDeviceRule tries a rule on past studies, and changes nothing. Errors: ErrUsage, ErrNotFound.
 func (a ruleClient) TestDeviceRule(ctx context.Context, t route.DeviceTrial) (r route.DeviceReport, err error) {
 	return r, a.call(ctx, "POST", "/v1/dry-run/device-rules", t, &r)
+}
+
+// RehearseRoutingRule returns what SetRoutingRule would, and changes nothing.
+func (a ruleClient) RehearseRoutingRule(ctx context.Context, name string, r route.Request) (s route.Status, err error) {
+	return s, a.call(ctx, "POST", "/v1/dry-run/routes/"+url.PathEscape(name), r, &s)
+}
+
+// RehearseProfile says how much more would leave after ReplaceProfile.
+func (a ruleClient) RehearseProfile(ctx context.Context, p deid.Profile) (w route.Widening, err error) {
+	return w, a.call(ctx, "POST", "/v1/dry-run/deidentify/profiles/"+url.PathEscape(p.Name), p, &w)
 }

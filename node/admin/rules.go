@@ -1,6 +1,10 @@
 package admin
 
-import "osteon/dicomsvc/route"
+import (
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/route"
+)
 
 // ruleRequestMax leaves room for the longest condition with every character escaped.
 const ruleRequestMax = 8 * route.ConditionBytesMax
@@ -9,6 +13,7 @@ const ruleRequestMax = 8 * route.ConditionBytesMax
 type ruleAPI struct {
 	rules     *route.Service
 	ofDevices *route.Devices
+	profiles  *project.Service
 }
 
 func (a *ruleAPI) list(c call) ([]route.Status, error) { return a.rules.List(c.ctx, c.by) }
@@ -19,6 +24,18 @@ func (a *ruleAPI) add(c call, r route.Request) (route.Status, error) {
 
 func (a *ruleAPI) set(c call, r route.Request) (route.Status, error) {
 	return a.rules.Set(c.ctx, c.by, c.path("name"), r)
+}
+
+func (a *ruleAPI) rehearse(c call, r route.Request) (route.Status, error) {
+	return a.rules.Rehearse(c.ctx, c.by, c.path("name"), r)
+}
+
+func (a *ruleAPI) rehearseProfile(c call, p deid.Profile) (route.Widening, error) {
+	old, err := a.profiles.Profile(c.path("name"))
+	if err != nil {
+		return route.Widening{}, err
+	}
+	return a.rules.WideningOfProfile(c.ctx, c.by, old, p)
 }
 
 func (a *ruleAPI) remove(c call) (none, error) {

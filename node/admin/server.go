@@ -183,7 +183,7 @@ func New(cfg Config) *Server {
 	})
 	h.setup = &setupAPI{tokens: h.token, ports: cfg.Addresses}
 	h.restore = &restoreAPI{cfg.Restorer}
-	h.rules = &ruleAPI{rules: cfg.Transfer.Routes, ofDevices: cfg.Transfer.DeviceRules}
+	h.rules = &ruleAPI{rules: cfg.Transfer.Routes, ofDevices: cfg.Transfer.DeviceRules, profiles: cfg.Transfer.Projects}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL, obstacle: cfg.ShareObstacle}
 	if cfg.ShareObstacle == nil {
 		h.shares.obstacle = func(string) share.Obstacle { return "" }

@@ -11,7 +11,7 @@ func TestEveryFaultOfAConfigurationIsNamedAtOnce(t *testing.T) {
 	yes := true
 	c := Config{
 		DIMSE:       DIMSEConfig{Listen: "0.0.0.0:111112", AET: "A TITLE THAT IS FAR TOO LONG"},
-		HTTP:        HTTPConfig{Listen: "0.0.0.0:8104", TLSKey: "key.pem", Auth: new(bool), Origins: []string{"https://viewer.example", "https://viewer.example/", "viewer.example", "*"}},
+		HTTP:        HTTPConfig{Listen: "0.0.0.0:8104", TLSKey: "key.pem", Auth: new(bool), Origins: []string{"https://viewer.example", "https://viewer.example/", "viewer.example"}},
 		Link:        LinkConfig{Listen: "nowhere", Advertise: "HOST.hospital.example:7400", Bulk: "pigeon"},
 		Ack:         AckConfig{Degraded: "maybe", Policy: "perhaps", Wait: -1},
 		Seal:        SealConfig{Bytes: -1},
@@ -29,7 +29,7 @@ func TestEveryFaultOfAConfigurationIsNamedAtOnce(t *testing.T) {
 	text := err.Error()
 	for _, setting := range []string{
 		"dir:", "dimse.listen:", "dimse.aet:", "http.listen:", "http.tls_cert:", "link.listen:", "link.advertise:", "link.bulk:", "ack.degraded:", "ack.policy:", "ack.wait:",
-		"seal.bytes:", "log.level:", "survive:", "issuer:", "promiscuous:", "http.origins[1]:", "http.origins[2]:", "http.origins[3]:", "aes[0].title:", "aes[1].address:", "aes[2].title:",
+		"seal.bytes:", "log.level:", "survive:", "issuer:", "promiscuous:", "http.origins[1]:", "http.origins[2]:", "aes[0].title:", "aes[1].address:", "aes[2].title:",
 	} {
 		if !strings.Contains(text, setting) {
 			t.Errorf("%s is not named in:\n%s", setting, text)
@@ -46,8 +46,16 @@ func TestTheZeroConfigurationWithADirectoryIsValid(t *testing.T) {
 	if want := (AckConfig{Degraded: "local", Policy: "journalled", Wait: Duration(2 * time.Second)}); c.Ack != want {
 		t.Errorf("got the acknowledgement rule %+v, want %+v", c.Ack, want)
 	}
-	if !c.AllowsUnknownAEs() || !c.ChecksCalledTitle() {
-		t.Error("on loopback any AE may call, by this node's title")
+	if c.AllowsUnknownAEs() || !c.RequiresToken() || !c.ChecksCalledTitle() {
+		t.Error("only known callers may call, by this node's title")
+	}
+	trial := c
+	trial.HTTP.Trial, trial.HTTP.Origins = true, []string{"*"}
+	if err := trial.Validate(); err == nil || !strings.Contains(err.Error(), "http.origins[0]:") {
+		t.Errorf("a trial lets every web page read: %v", err)
+	}
+	if c.HTTP.Trial = true; !c.AllowsUnknownAEs() {
+		t.Error("in a trial on loopback any AE may call")
 	}
 	c.DIMSE.Listen = "0.0.0.0:11112"
 	if c.AllowsUnknownAEs() {

@@ -9,9 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	guard "osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/audit/replica"
 	"osteon/node"
+	"osteon/raft/catalog"
 )
 
 // recordRead writes an audit record of a read at a node.
@@ -170,6 +172,24 @@ func TestAuditStoreSurvivesAClockThatIsSetBack(t *testing.T) {
 		_, err := store.Append(audit.Record{Time: first, Last: clock.Now(), Requests: 2})
 		if err = errors.Join(err, store.Sync(t.Context()), store.Close()); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestAReadAtAFullDiskIsOnRecordAtAnotherNode(t *testing.T) {
+	t.Parallel()
+	threeSites(t, func(t *testing.T, s *stored) {
+		s.a.Disk.SetFree(0, 1<<40)
+		for _, user := range []string{"alice", "bob"} { // the store accepts the first, and then knows better
+			who := catalog.Principal{Kind: catalog.PrincipalPerson, Name: user}
+			s.a.Node().Archive().Guard().Note(t.Context(), guard.Record{Who: who, Action: guard.Retrieve, Study: "2.25.22"}, nil)
+			time.Sleep(5 * time.Second)
+		}
+		s.a.Kill()
+		s.a.Disk.SetFree(1<<39, 1<<40)
+		s.a.Start()
+		for _, n := range s.ring.Nodes() {
+			wantReaders(t, n, 70*time.Second, "alice bob")
 		}
 	})
 }

@@ -53,6 +53,9 @@ func (du *Duties) Run(ctx context.Context) {
 		}
 		pause = drainEvery
 		duty := du.topo.Duty(du.id.Node).Duty
+		if duty != catalog.DutyRemoved {
+			du.isDrained.Store(duty == catalog.DutyDrained)
+		}
 		if !du.id.Witness && duty != catalog.DutyRemoved && du.leaving.Load() == 0 {
 			du.journal.Reinstate() // a removal may have failed
 		}
@@ -149,6 +152,7 @@ func (du *Duties) askToLeave(ctx context.Context, n catalog.Node, closes bool, r
 
 func (du *Duties) answerLeave(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
 	if *req.Leave {
+		du.isDrained.Store(true) // the ring asks only a drained node
 		du.leaving.Add(1)
 		defer time.AfterFunc(leaveHold, func() { du.leaving.Add(-1) })
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
@@ -195,4 +199,14 @@ func (du *Duties) sealOwn(ctx context.Context) (count int, err error) {
 		cancel()
 	}
 	return len(studies), err
+}
+
+// HoldsNothing reports whether this node is drained, and the ring needs nothing of its journal.
+func (du *Duties) HoldsNothing(ctx context.Context) bool {
+	if !du.isDrained.Load() || du.member.Following() {
+		return false
+	}
+	held, err1 := du.assessor.Holdings(ctx, du.id.Node)
+	owed, err2 := du.journal.Owed(ctx)
+	return held.Shards+owed == 0 && err1 == nil && err2 == nil
 }

@@ -88,8 +88,9 @@ type Duties struct {
 	repair   func() repair.Status
 	callers  func() map[string]time.Time
 
-	leaving atomic.Int32 // removals for which this node refuses stores
-	refills int          // passes of Run's drain that found unsealed studies
+	isDrained atomic.Bool  // the last duty before any removal
+	leaving   atomic.Int32 // removals for which this node refuses stores
+	refills   int          // passes of Run's drain that found unsealed studies
 }
 
 // NewDuties returns the Duties of the assessor's ring. Call Run so that this node can be drained.

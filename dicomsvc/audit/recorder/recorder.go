@@ -5,7 +5,7 @@
 // change is never part of a burst. Refusals beyond a rate lose their details but are still counted,
 // so a flood cannot fill the disk.
 //
-// While the store takes nothing, records wait in memory up to a limit. [Recorder.State] reports
+// While the store takes nothing, records go to another node. If none takes them, they wait in memory up to a limit. [Recorder.State] reports
 // that, and the records that were lost beyond the limit. A marker outside the store outlives a
 // restart, and then becomes a record of the gap.
 package recorder
@@ -47,7 +47,7 @@ type Store interface {
 	Retain(ctx context.Context, now, cutoff time.Time) (int64, error)
 }
 
-// Config is the input of New. Every field but Refuse, Marked, KeepQueries and Jobs is required.
+// Config is the input of New. Every field but Refuse, Marked, KeepQueries, Unwritten, HandOver and Jobs is required.
 type Config struct {
 	Store Store
 	// Node and Site name this node in its records.
@@ -60,6 +60,10 @@ type Config struct {
 	// state at the start.
 	Mark   func(set bool) error
 	Marked bool
+	// Unwritten returns the records that the Store has accepted and not written. HandOver has another node
+	// write records.
+	Unwritten func() []audit.Record
+	HandOver  func(context.Context, []audit.Record) error
 	// Refuse has the Guard refuse calls while records cannot be written.
 	Refuse bool
 	// KeepQueries holds the terms of recent searches in memory, for Recorder.QueryOf.
@@ -77,6 +81,7 @@ type Recorder struct {
 	wake     chan struct{} // there is something to flush
 	// Only Run and then End use these.
 	marked, markFailed bool
+	handed             entryID // the last of Config.Unwritten that another node has
 
 	mu      sync.Mutex
 	bursts  map[burstKey]*burst
@@ -216,7 +221,7 @@ func (rec *Recorder) begin(r audit.Record) *burst {
 	b := &burst{record: r}
 	rec.held += b.weight()
 	rec.signal() // the store may accept a record and then fail to write it
-	if rec.fault == nil && rec.write(b) {
+	if rec.fault == nil && (rec.cfg.HandOver == nil || rec.cfg.Store.Err() == nil) && rec.write(b) {
 		return b
 	}
 	if rec.held > heldMax {
@@ -329,6 +334,7 @@ func (rec *Recorder) Run(ctx context.Context) {
 			select {
 			case <-ctx.Done():
 			case <-time.After(flushAfter):
+				rec.handOver(ctx)
 				rec.Flush()
 				failing := rec.State().Err != nil
 				if rec.mark(failing); failing {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -30,6 +31,8 @@ type request struct {
 	From  int64  `json:"from,omitempty"`
 	// Inspect asks the node to verify its replicas. The reply has an Inspection.
 	Inspect bool `json:"inspect,omitempty"`
+	// Adopt holds records that the sender cannot write. The node adds them to its own log.
+	Adopt []audit.Record `json:"adopt,omitempty"`
 }
 
 type reply struct {
@@ -109,11 +112,30 @@ func (k *Keeper) serve(ctx context.Context, from place.NodeID, req request) (r r
 			r.Piece, err = p.encode()
 		}
 		return r, err
+	case req.Adopt != nil:
+		err = k.store.Err()
+		for i := 0; i < len(req.Adopt) && err == nil; i++ {
+			if _, err = k.store.Append(req.Adopt[i]); errors.Is(err, audit.ErrInvalid) { // it must not hold up the others
+				err = nil
+			}
+		}
+		return r, cmp.Or(err, k.store.Sync(ctx))
 	case req.Inspect:
 		found, err := k.inspect(ctx)
 		return reply{Inspection: &found}, err
 	}
 	return r, errors.New("this release does not know the request")
+}
+
+// HandOver has another node write records that this one cannot. They still name this node.
+func (k *Keeper) HandOver(ctx context.Context, records []audit.Record) (err error) {
+	err = errors.New("no other node is up")
+	for _, node := range k.live() {
+		if _, err = k.call(ctx, node, request{Adopt: records}); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // isAway reports whether an error only says that a node is down or runs an older release.

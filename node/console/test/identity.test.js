@@ -224,20 +224,3 @@ test("a move names the study's link and its recipients, and suspends the link", 
   await confirm(page, "Revoke");
   await page.getByText("Revoked", { exact: true }).waitFor();
 });
-
-test("a curator confirms the move of a study that was emptied", async (t) => {
-  const first = study({ ...richard, id: "M1" });
-  await ring.store(first.files);
-  await ring.osteon(["study", "move", first.uid, "--patient", "H1^^^NORTH", "--reason", "test"]);
-  await ring.osteon(["study", "delete", first.uid, "--series", first.series, "--force", "--reason", "test"]);
-  await ring.store(study({ ...richard, id: "M1", uid: first.uid }).files);
-  const page = await open(t, `/qc?id=${(await question("move")).id}`);
-  await heading(page, "A move needs confirming");
-  assert.match(await page.locator(".differences").textContent(), /Hanna.*Richard/);
-  assert.match(await warning(page, `studies/${first.uid}/metadata`), /in question/);
-  await checkAccessible(page);
-  await shot(page, "move-question");
-  await click(page, "The patient is right");
-  await confirm(page, "Confirm");
-  assert.equal(await warning(page, `studies/${first.uid}/metadata`), "");
-});
