@@ -125,7 +125,7 @@ func TestDCMTKRuleRefuses(t *testing.T) {
 
 func TestDCMTKRuleForAReceiver(t *testing.T) {
 	s := newShift(t, "--issuer NORTH")
-	s.does("ae add WS --from 127.0.0.1")
+	s.does("ae add WS --from 127.0.0.1 --allow query,retrieve")
 	if got := s.run("ae", "set", "CT1", "--character-set", "ISO_IR 144"); got.code != 0 {
 		t.Fatalf("%+v", got)
 	}

@@ -104,7 +104,7 @@ func TestDCMTKSendsInGEsPrivateSyntax(t *testing.T) {
 	data := file[metaAt+binary.LittleEndian.Uint32(file[metaAt-4:]):]
 	// DCMTK reads this syntax from a file, but cannot send in it.
 	(&testRing{t: t}).mustStore(c.node, instance{class: secondaryCapture, uid: "2.25.1.1.1", syntax: geSyntax, data: data})
-	c.says("ae add CT1 --from 127.0.0.1", "CT1")
+	c.says("ae add CT1 --from 127.0.0.1 --allow store,query,retrieve", "CT1")
 	c.storeOffering([]string{original}, dicom.ExplicitVRLittleEndian)
 	c.awaitQuestions(0) // DCMTK's converted copy is the same image
 	c.storeOffering([]string{writeRamp(t, dir, "2.25.2", 1, geSyntax)}, geSyntax, dicom.ImplicitVRLittleEndian)
@@ -145,7 +145,7 @@ func TestDCMTKSendsInGEsPrivateSyntax(t *testing.T) {
 func TestDCMTKFindsImagesInManySeries(t *testing.T) {
 	t.Parallel()
 	c, dir := newEmptyClinic(t), t.TempDir()
-	c.says("ae add CT1 --from 127.0.0.1", "CT1")
+	c.says("ae add CT1 --from 127.0.0.1 --allow store,query,retrieve", "CT1")
 	var files []string
 	for n := range 1050 { // more series than one batch of headers
 		files = append(files, writeRamp(t, dir, "2.25.1", n+1, dicom.ExplicitVRLittleEndian, dicom.KVP, fmt.Sprint(100+n%50)))

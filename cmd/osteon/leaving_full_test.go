@@ -185,7 +185,7 @@ func TestDCMTKLinksShowOnlyTheCurrentReportOfADevice(t *testing.T) {
 
 func TestDCMTKReplacedReportsSaySoOrStay(t *testing.T) {
 	s, other := newShift(t, ""), shift{newEmptyClinic(t)}
-	other.does("ae add OSTEON --from 127.0.0.1 --alias WS1", "ae add CT1 --from 127.0.0.1")
+	other.does("ae add OSTEON --from 127.0.0.1 --alias WS1", "ae add CT1 --from 127.0.0.1 --allow store,query,retrieve")
 	s.does("ae add WS1 --address " + other.node.DIMSE)
 	study := s.reported()
 	marked := slices.DeleteFunc(s.get("CT1", study), func(d *dicom.Dataset) bool {

@@ -41,7 +41,7 @@ func TestAPersonStoresAndAnOldDeviceReceives(t *testing.T) {
 	at := func(args ...string) []string { return append(args, "--dir", s.Dir) }
 	r.eventually("a1 is ready", func() bool { return osteon(t, at("status")...).code == exitOK })
 	must(t, nil, at("ca", "add", "hospital", keys.file("hospital.pem"))...)
-	must(t, nil, at("ae", "add", "CT1", "--address", secureStorescp(t, keys, "ct1", "+pa"), "--ca", "hospital", "--tls-dial", "--user-required")...)
+	must(t, nil, at("ae", "add", "CT1", "--address", secureStorescp(t, keys, "ct1", "+pa"), "--ca", "hospital", "--tls-dial", "--user-required", "--allow", "store,query,retrieve")...)
 	for _, user := range []string{"rita --role clinician", "tom --role clinician --totp"} {
 		must(t, nil, at(strings.Fields("user add "+user+" --password-file "+keys.file("password"))...)...)
 	}

@@ -34,7 +34,7 @@ type shift struct{ *clinic }
 func newShift(t *testing.T, flags string) shift {
 	t.Parallel()
 	s := shift{newAdmittingClinic(t)}
-	s.does("ae add CT1 --from 127.0.0.1 " + flags)
+	s.does("ae add CT1 --from 127.0.0.1 --allow store,query,retrieve,commitment,worklist,mpps " + flags)
 	return s
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/ingest"
@@ -275,15 +276,34 @@ func TestAMovedImageIsNeverShownUnderTwoPatients(t *testing.T) {
 		w.ask(officer, 409, `POST /studies/1.1/restore {}`)
 		step(undo(3), 2, 1)
 		step(`POST /studies/1.1/delete {"reason":"x","series":"`+copied.Series+`"}`, 2, 1)
+		w.endDeletions()
 		copied = step(move("1.1.1.1"), 1, 2)
 		step(move("1.1.1.2"), 0, 3) // the last image must not take the hidden first one along
 		step(undo(4), 1, 2)
 		step(`POST /studies/1.1/reject {"code":"113037","instances":["1.1.1.1"]}`, 0, 2)
 		step(`POST /studies/1.1/delete {"reason":"x","instances":["1.1.1.1"]}`, 0, 2)
+		w.endDeletions()
 		for range w.config().Catalog.Versions(w.Context(), "1.1", copied.Series) {
 			w.Error("the copy has outlived its original")
 		}
 	})
+}
+
+// endDeletions makes the waiting deletions 31 days old, and lets the ring carry them out.
+func (w *world) endDeletions() {
+	n := w.ring.Nodes()[0].Node()
+	all, err := setting.Deletions.All(w.Context(), n.Catalog())
+	w.must(err)
+	for _, e := range all {
+		list, err := e.Get(n.Catalog())
+		w.must(err)
+		for i := range list {
+			list[i].At = list[i].At.AddDate(0, 0, -31)
+		}
+		w.must(n.Member().Do(w.Context(), n.Member().System(), e.Put(list)))
+	}
+	w.must(curate.Deletions{Service: n.Archive().Curation()}.Finish(w.Context()))
+	time.Sleep(time.Second)
 }
 
 func TestARestoreShowsNoCopyOfAnotherPatientsDeletedImage(t *testing.T) {
@@ -300,6 +320,7 @@ func TestARestoreShowsNoCopyOfAnotherPatientsDeletedImage(t *testing.T) {
 			w.ask(officer, 200, request)
 			time.Sleep(time.Second)
 		}
+		w.endDeletions()
 		w.serve(httptest.NewRecorder(), officer, `POST /studies/1.1/restore {}`)
 		for l, err := range w.config().Catalog.Versions(w.Context(), "1.1", "") {
 			w.Errorf("the first patient's study still stores %s: %v", l.Instance.SOPInstanceUID, err)
@@ -314,7 +335,7 @@ func TestTheSenderOfAMovedAndDeletedImageIsWarned(t *testing.T) {
 		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"1.1","toStudy":"1.2","why":"x","instance":"1.1.1.2"}`)
 		w.ask(officer, 200, `POST /studies/1.1/reject {"code":"113037"}`)
 		w.ask(officer, 200, `POST /studies/1.1/delete {"reason":"x","series":"1.1.1"}`)
-		time.Sleep(time.Second)
+		w.endDeletions()
 		got := w.put("CT", "1.1", 2, dicom.SeriesInstanceUID, "1.1.9")
 		if got.Outcome != ingest.OutcomeRejected {
 			w.Errorf("got %+v", got)
@@ -368,6 +389,7 @@ func TestLabelsEndOnlyWithADeletedStudy(t *testing.T) {
 		w.ask(officer, 200, `POST /studies/1.1/reject {"code":"113037"}`)
 		w.ask(officer, 200, `POST /studies/1.2/reject {"code":"113037"}`)
 		w.ask(officer, 200, `POST /studies/1.2/delete {"reason":"x"}`)
+		w.endDeletions()
 		moved := w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"1.3","toStudy":"1.4","why":"x"}`)
 		if !strings.Contains(moved.Body.String(), "do not follow into the other study: cohort") {
 			w.Errorf("the move does not warn: %s", moved.Body)

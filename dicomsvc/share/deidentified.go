@@ -74,11 +74,11 @@ type entry struct {
 
 // entryOf decides once for each revision of an instance whether it is shown, and as what.
 func (d *deidentified) entryOf(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (*entry, error) {
-	patient, err := d.project.Remember(ctx, in.ShownIn())
+	patient, err := d.project.Revision(ctx, in.ShownIn())
 	if err != nil {
 		return nil, err
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "%x %x %x %q", d.link.Salt, d.profile, in.Revision(), patient))
+	key := sha256.Sum256(fmt.Appendf(nil, "%x %x %x %x", d.link.Salt, d.profile, in.Revision(), patient))
 	return d.links.caches.Load().entries.Load(ctx, listingLimits, key, func() (*entry, int, error) {
 		e, err := d.newEntry(ctx, p, in, key)
 		if _, held := errors.AsType[*deid.HeldBack](err); held {

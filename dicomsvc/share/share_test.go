@@ -296,3 +296,26 @@ func TestStoredLinksOpenAndAreRemoved(t *testing.T) {
 		}
 	})
 }
+
+func TestADeidentifiedLinkLearnsOfAMergedID(t *testing.T) {
+	inRing(t, 1, func(_ *nodetest.Ring, doors []*door) {
+		const former = "88170042"
+		d := doors[0]
+		d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, first, "1", patient, func(set *dicom.Dataset) {
+			set.SetStrings(dicom.BodyPartExamined, former)
+		})
+		b := d.create(share.Request{Studies: []string{first}, Profile: "basic"})
+		listing := "dicom-web/studies/" + d.open(b, "").Studies[0] + "/instances?includefield=all"
+		if !strings.Contains(d.get(b, listing, 200), former) {
+			d.Fatal("a number that is nobody's ID was removed")
+		}
+		m := d.machine.Node().Member()
+		d.must(m.Do(d.Context(), m.System(), catalog.Correct{Correction: catalog.Correction{
+			ID: [16]byte{1}, Kind: catalog.MergePatient, Patient: catalog.PatientKey{ID: former}, To: catalog.PatientKey{ID: patient},
+			Ahead: true, KeepOwn: true, Why: "test",
+		}}))
+		if strings.Contains(d.get(b, listing, 200), former) {
+			d.Error("the link still shows the patient's former ID")
+		}
+	})
+}

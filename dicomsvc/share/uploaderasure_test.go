@@ -115,9 +115,10 @@ func eraseBesideUploads(h *hospital, person string) {
 			h.Errorf("%s: want only the other study stored, got %s", choice, got)
 		}
 	}
-	if person != "" { // the last upload expires instead
+	if person != "" { // the last upload waits for a person, however old it is
 		finish()
 		h.must(h.machine.Node().Archive().Ring().Records().Expire(h.Context(), time.Now().AddDate(0, 0, 91)))
+		h.api(200, "curator", "DELETE /uploads/"+letter, "")
 	}
 	if c := certificate(); c.Complete || len(c.Records) > 0 {
 		h.Errorf("while old copies have the keys of the uploads, the certificate is %+v", c)

@@ -133,7 +133,7 @@ func serveNode(t *testing.T) *devNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.HTTP.Trial = true // as in the file that dev writes
+	cfg.HTTP.Trial = true          // as in the file that dev writes
 	first.DIMSE = cfg.DIMSE.Listen // the file was not read, so config chose new ports
 	r.release(first, len(r.held[first.Dir]))
 	if _, err := node.Init(t.Context(), cfg, config.Env{}, node.InitRequest{RingName: "dev", NodeName: first.ID, Site: "a"}); err != nil {

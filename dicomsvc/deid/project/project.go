@@ -3,6 +3,7 @@ package project
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"sync"
@@ -30,7 +31,8 @@ type Project struct {
 // A subject is the patient of a study, with all that the ring knows her by.
 type subject struct {
 	deid.PatientKey
-	known []*dicom.Dataset
+	known    []*dicom.Dataset
+	revision [sha256.Size]byte // of both
 }
 
 // Open returns the project of a profile. It needs a quorum only to create the key of the basic
@@ -62,6 +64,12 @@ func (p *Project) Remember(ctx context.Context, study string) (deid.PatientKey, 
 	return patient.PatientKey, err
 }
 
+// Revision is Remember for a cache. Its result changes with all that the ring knows the study's patient by.
+func (p *Project) Revision(ctx context.Context, study string) ([sha256.Size]byte, error) {
+	patient, err := p.remember(ctx, study)
+	return patient.revision, err
+}
+
 func (p *Project) remember(ctx context.Context, study string) (subject, error) {
 	p.mu.Lock()
 	patient, ok := p.remembered[study]
@@ -89,6 +97,13 @@ func (p *Project) remember(ctx context.Context, study string) (subject, error) {
 	if patient.known, err = p.service.descriptions(ctx, found); err != nil {
 		return patient, err
 	}
+	all := fmt.Appendf(nil, "%q", patient.PatientKey)
+	for _, d := range patient.known {
+		if all, err = d.Encode(all, dicom.ExplicitVRLittleEndian); err != nil {
+			return patient, err
+		}
+	}
+	patient.revision = sha256.Sum256(all)
 	r := record{Profile: p.Profile.Name, Study: study, Issuer: patient.Issuer, Patient: patient.ID}
 	if err := p.service.store(ctx, r, p.Cleaner.UID(study), p.Cleaner.Pseudonym(patient.PatientKey)); err != nil {
 		return patient, fmt.Errorf("record the study's pseudonym, which needs a quorum of the ring: %w", err)

@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -202,7 +203,15 @@ func TestFailuresAndReplays(t *testing.T) {
 		}
 
 		failed := w.await("a1", "fault", inbox.Failed)
+		wantQuestion := func(want bool) {
+			question := identity.Unfiled{Catalog: w.ring.Node("a1").Node().Catalog().Reader, Kind: identity.FailedMessage, Key: failed.ID}
+			if got, _, err := question.State(w.Context()); got != want || err != nil {
+				w.Errorf("a person is asked about the message: %t, %v; want %t", got, err, want)
+			}
+		}
+		wantQuestion(true)
 		e, err := in.Replay(w.Context(), operator, failed.ID)
+		wantQuestion(false)
 		if err != nil || e.State != inbox.Applied || e.Error != "" || e.Effect != "Did fault." || e.Replays != 1 || e.ID != failed.ID {
 			w.Errorf("Replay: got %+v, %v", e, err)
 		}

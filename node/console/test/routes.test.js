@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { checkAccessible, openConsole, shot, startRing, study } from "./harness.js";
+import { checkAccessible, eventually, openConsole, shot, startRing, study } from "./harness.js";
 
 let ring;
 before(async () => {
@@ -87,6 +87,12 @@ test("an admin puts a route together from lists, and opens it again in that form
   await last("Remove this criterion").click();
   await press(dialog, "Edit as CEL");
   assert.equal(await dialog.getByRole("textbox", { name: "Condition" }).inputValue(), '"CT" in modalities && date >= "20260115"');
+  await dialog.getByRole("textbox", { name: "Condition" }).fill("true");
+  await ring.osteon(["route", "set", "heads", "--when", "false"]);
+  await press(dialog, "Save");
+  await page.getByText(/2 more would go to/).waitFor();
+  await press(page, "Save the change");
+  await eventually("the route is saved", async () => (await routes()).some((r) => r.name === "heads" && r.when === "true"));
   await ring.osteon(["route", "remove", "heads"]);
 });
 

@@ -206,7 +206,8 @@ func (w *world) setUp() {
 }
 
 func (w *world) register(title, issuer string) {
-	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true}
+	ae := object{"title": title, "issuer": issuer, "address": pacsAddress, "from": []string{"127.0.0.1"}, "replace": true,
+		"services": []string{"store", "query", "retrieve", "commitment", "worklist", "mpps"}}
 	w.do(root, "POST /ae", ae)
 }
 

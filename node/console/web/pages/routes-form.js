@@ -64,9 +64,14 @@ export async function editRoute(route) {
       condition.element,
       field("Destination", to), webhookField, field("De-identify", profile),
     ],
-    submit: () => {
+    submit: async () => {
       const request = { name: name.value, ...condition.read(), to: to.value, webhook: to.value ? "" : webhook.value, profile: profile.value };
-      return route ? post("/api/v1/routes/{name}", request, { path: { name: route.name } }) : post("/api/v1/routes", request);
+      if (!route) return post("/api/v1/routes", request);
+      const path = { name: route.name };
+      const save = () => post("/api/v1/routes/{name}", request, { path });
+      const { widening } = await post("/api/v1/dry-run/routes/{name}", request, { path });
+      if (!widening?.warning) return save();
+      return formDialog({ title: "This change lets more out", content: note(widening.warning), verb: "Save the change", danger: true, submit: save });
     },
   });
 }
