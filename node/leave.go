@@ -22,7 +22,7 @@ const drainedMarker, removedMarker = "drained", "removed"
 // keys were in these.
 var leftBehind = []string{
 	"vault", "link.key", "catalog", "raft", "local", "journal", "cache", "uploads", "former", member.AuditDir, member.ReplacedDir, backup.Dir,
-	"keys.age", "audit.age", "audit.more", "audit.kept", "root.key.next", keys.RecoveryKeyFile,
+	"keys.age", "audit.age", "audit.more", "audit.kept", "root.key.next",
 }
 
 // markDrained notes at a stop that the node holds nothing which the ring needs.
@@ -40,7 +40,7 @@ func (n *Node) markDrained(ctx context.Context) {
 func leave(cfg config.Config, env config.Env, why error) error {
 	fs := env.Filled().FS
 	drained, removed := fs.PathJoin(cfg.Dir, drainedMarker), fs.PathJoin(cfg.Dir, removedMarker)
-	if errors.Is(why, member.ErrRemoved) && statefile.Exists(fs, drained) {
+	if errors.Is(why, member.ErrExpelled) && statefile.Exists(fs, drained) {
 		if err := fs.Rename(drained, removed); err != nil {
 			return errors.Join(why, err)
 		}
@@ -55,7 +55,11 @@ func leave(cfg config.Config, env config.Env, why error) error {
 	if err = errors.Join(err, statefile.SyncDir(fs, cfg.Dir)); err != nil {
 		return fmt.Errorf("%w, but its keys were not all destroyed; wipe %s yourself: %w", member.ErrRemoved, cfg.Dir, err)
 	}
-	return fmt.Errorf("%w; it was drained, so it has destroyed its keys; disable the service, and delete %s", member.ErrRemoved, cfg.Dir)
+	next := "disable the service, and delete " + cfg.Dir
+	if key := fs.PathJoin(cfg.Dir, keys.RecoveryKeyFile); statefile.Exists(fs, key) {
+		next = "move " + key + " into a safe, because it may be the ring's only recovery key; then " + next
+	}
+	return fmt.Errorf("%w; it was drained, so it has destroyed its keys; %s", member.ErrRemoved, next)
 }
 
 // destroy overwrites and removes a small file, if there is one.

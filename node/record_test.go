@@ -184,7 +184,7 @@ func TestEveryDoorIsOnRecord(t *testing.T) {
 			t.Errorf("%s: %d %s", query, code, text)
 		}
 	}
-	must(nil, n.Member().Do(ctx, n.Member().System(), catalog.Delete{Removal: catalog.Removal{Study: "2.25.1"}, Why: "30 days are over"}))
+	must(nil, n.Member().Do(ctx, n.Member().System(), catalog.Delete{Removal: catalog.Removal{Study: "2.25.1"}, Why: "30 days are over", Shown: true}))
 	await(t, "the study's end is on record", func() bool {
 		return slices.Contains(auditLines(t, client, "study=2.25.1"), "system | delete study deleted [{2.25.1 Q }] | deleted 1 0")
 	})

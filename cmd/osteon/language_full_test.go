@@ -28,7 +28,7 @@ func TestEachDoorOfADiscFollowsTheLanguage(t *testing.T) {
 		}
 	}
 	s := shift{newAdmittingClinic(t, func(c *config.Config) { c.Languages = dir })}
-	s.does("ae add CT1 --from 127.0.0.1")
+	s.does("ae add CT1 --from 127.0.0.1 --allow store,query,retrieve")
 	study := s.reported()
 	want := func(what, text string, parts ...string) {
 		t.Helper()

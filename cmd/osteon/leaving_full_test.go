@@ -125,9 +125,10 @@ func TestDCMTKLinksShowTheChosenContentAtEachDoor(t *testing.T) {
 	s.says("share create --dry-run "+study, "ROE^ANN", "yes SR 1 Corrected report", "no SR 1 Preliminary report", "no SR 1 Replaced: Final report")
 	s.says("share list", "content images")
 
-	// Devices also store a PDF with their own modality, and a measurement among their images.
+	// Devices also store a signed PDF with their own modality, and a measurement among their images.
 	odd := s.send(2, 1, annRoe, dicom.SeriesDescription, "AXIAL")
-	s.sendAs("CT1", s.files(2, 2, 2, annRoe, dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.104.1", dicom.SeriesInstanceUID, "2.25.8", dicom.ImageComments, "CORRECTION"))
+	s.sendAs("CT1", s.files(2, 2, 2, annRoe, dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.104.1", dicom.SeriesInstanceUID, "2.25.8", dicom.ImageComments, "CORRECTION",
+		dicom.VerificationFlag, "VERIFIED"))
 	s.sendAs("CT1", s.files(2, 3, 3, annRoe, dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.88.22", dicom.ImageComments, "SIGNED"))
 	for content, n := range map[string]int{"images": 1, "final": 2, "current": 3} {
 		s.wantWords(content, s.openLink(odd, "--content="+content)("dicom-web/studies/"+odd), n)

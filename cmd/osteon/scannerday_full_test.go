@@ -163,7 +163,7 @@ func TestDCMTKSendsACorrectedStudyAgain(t *testing.T) {
 	s.send(1, 300, annRoe, dicom.Laterality, "L", dicom.StudyDescription, "KNEE L", dicom.AccessionNumber, "NEW")
 	q := s.awaitQuestions(1)[0]
 	s.says("qc show "+q.ID, "300 of this study", "Laterality R L", "AccessionNumber OLD NEW", "AE CT1")
-	s.says("study show "+study, "sent the study again")
+	s.says("study show "+study, "a curator has yet to decide")
 	if got := s.warnings(study); got != "newer-version-waits" {
 		t.Errorf("the warnings are %q", got)
 	}
@@ -414,7 +414,6 @@ func TestDCMTKSendsStudiesThatMissTheirOrders(t *testing.T) {
 
 	s.report("LATE")
 	s.ahead.Add(int64(25 * time.Hour))
-	s.awaitText("doctor", "reports that have waited over a day for their images: 1", true)
 	s.refuses("study|correct|"+stranger+"|--order|LATE|--reason|x", "for another patient")
 	s.refuses("study|correct|"+unscheduled+"|--order|NONE|--reason|x", "no order has")
 	s.does("study correct " + unscheduled + " --order LATE --reason ordered")

@@ -183,7 +183,7 @@ func TestDICOMOverTLS(t *testing.T) {
 		return len(list) == 1
 	})
 	// DCMTK's movescu speaks no TLS: a viewer that need not asks in plain for a C-MOVE to one that is called over it.
-	must(t, nil, "ae", "add", "VIEWER", "--from", "127.0.0.1", "--dir", b.Dir)
+	must(t, nil, "ae", "add", "VIEWER", "--from", "127.0.0.1", "--allow", "query,retrieve", "--dir", b.Dir)
 	host, port, _ := net.SplitHostPort(b.DIMSE)
 	if out, err := run("movescu", "-S", "-aet", "VIEWER", "-aec", "OSTEON", "-aem", "CT1", "-k", "QueryRetrieveLevel=STUDY",
 		"-k", "StudyInstanceUID="+list[0].Study, host, port); err != nil {

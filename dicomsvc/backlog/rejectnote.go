@@ -79,6 +79,15 @@ func ApplyNote(ctx context.Context, cfg Config, note *catalog.Instance, named []
 	if err != nil {
 		return err
 	}
+	// A note that is in force stays so. This comes second, because a curator may bring it into force meanwhile.
+	for i := 0; i < len(named) && why != ""; i++ {
+		inForce, err := cfg.Catalog.RejectionNotes(ctx, named[i].Study)
+		if err != nil {
+			return err
+		} else if slices.ContainsFunc(inForce, func(n catalog.Note) bool { return n.SOPInstanceUID == note.SOPInstanceUID }) {
+			why = ""
+		}
+	}
 	if why != "" {
 		counts := map[string]int{}
 		for _, removal := range named {
@@ -109,8 +118,21 @@ func objection(ctx context.Context, cfg Config, note *catalog.Instance, named []
 	if !cfg.Catalog.Reached(catalog.EditionClosed) { // a node of an earlier release would apply the note anyway
 		return "", nil
 	}
-	if slices.ContainsFunc(named, func(r catalog.Removal) bool { return r.Study != note.StudyInstanceUID }) {
-		return "the note belongs to another study", nil
+	for _, removal := range named {
+		if removal.Study == note.StudyInstanceUID {
+			continue
+		}
+		isMoved := len(removal.Instances) > 0 // into the note's study
+		for _, uid := range removal.Instances {
+			shown, err := cfg.Catalog.Quality().ServedAs(ctx, uid)
+			if err != nil && !status.IsNotFound(err) {
+				return "", err
+			}
+			isMoved = isMoved && shown.StudyInstanceUID == note.StudyInstanceUID
+		}
+		if !isMoved {
+			return "the note belongs to another study", nil
+		}
 	}
 	ae, isDevice := cfg.Directory.Lookup(note.CallingAE)
 	study, err := cfg.Catalog.Study(ctx, note.StudyInstanceUID)

@@ -127,7 +127,15 @@ func (d Deletions) Finish(ctx context.Context) error {
 
 func (d Deletions) isStored(ctx context.Context, study string) bool {
 	_, err := d.Service.catalog.Study(ctx, study)
-	return !status.IsNotFound(err)
+	if !status.IsNotFound(err) {
+		return true
+	}
+	for l, err := range d.Service.catalog.Limbo(ctx) {
+		if err != nil || l.Instance.StudyInstanceUID == study {
+			return true
+		}
+	}
+	return false
 }
 
 func (d Deletions) run(ctx context.Context) {

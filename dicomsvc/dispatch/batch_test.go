@@ -306,6 +306,20 @@ func (w *world) endDeletions() {
 	time.Sleep(time.Second)
 }
 
+func TestADeletionEndsAStudyInLimbo(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		for range 2 { // the second time, the study goes to limbo
+			w.put("CT", "1.1", 1)
+			time.Sleep(time.Second)
+			w.ask(officer, 200, `POST /studies/1.1/delete {"reason":"x","force":true}`)
+			w.endDeletions()
+		}
+		for l, err := range w.config().Catalog.Limbo(w.Context()) {
+			w.Errorf("limbo still has %s: %v", l.Instance.SOPInstanceUID, err)
+		}
+	})
+}
+
 func TestARestoreShowsNoCopyOfAnotherPatientsDeletedImage(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.store("CT", "1.1", 1, 2)

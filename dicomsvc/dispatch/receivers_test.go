@@ -409,6 +409,23 @@ func TestTheRejectionOfAMovedSeriesIsAQuestionAboutItsReceiver(t *testing.T) {
 	})
 }
 
+func TestTheRingsOwnNoteHidesAMovedSeries(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		ae("PACS", catalog.NoticeRejection)(w)
+		w.store("CT", "1.1", 1, 2)
+		w.store("CT", "1.2", 1, 1)
+		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"1.1","series":"1.1.1","toStudy":"1.2","why":"test"}`)
+		w.ask(officer, 200, `POST /studies/1.2/reject {"code":"113037","series":"1.1.1"}`)
+		time.Sleep(15 * time.Second)
+		if _, err := w.config().Catalog.ServedAs(w.Context(), "1.1.1.1"); err == nil {
+			w.Error("the rejected image is served")
+		}
+		if open, err := w.ring.Nodes()[0].Node().Archive().Identities().Doubts(w.Context(), officer); len(open) > 0 || err != nil {
+			w.Errorf("the questions are %+v, %v", open, err)
+		}
+	})
+}
+
 func TestAFormerReceiverIsNotForgotten(t *testing.T) {
 	inWorldWith(t, 1, calm, func(w *world) {
 		other := w.register("OTHER")

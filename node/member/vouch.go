@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,8 @@ var (
 	ErrSecondProcess = errors.New("another process runs as this node")
 	// ErrRemoved: the ring has removed this node, or refuses its certificate.
 	ErrRemoved = errors.New("this node was removed from the ring, or its certificate revoked")
+	// ErrExpelled is the ErrRemoved of a removal, which nobody can take back.
+	ErrExpelled = fmt.Errorf("%w", ErrRemoved)
 	// ErrReopen: the node stopped in order to be opened again. node.Run does that.
 	ErrReopen = errors.New("the node must be opened again")
 )
@@ -260,8 +263,12 @@ func (st *standing) weigh(s sighting, a answered, end func() ring.End) error {
 			return fmt.Errorf("%w, says node %s: keep %s, which may hold images that the ring lacks; at a node of the ring, run osteon node uncordon %s; then run osteon recover --follow %d here again",
 				ErrRemoved, st.m.topo.Label(a.from), st.m.cfg.Dir, st.m.id.Node, st.m.id.Epoch)
 		}
+		cause := ErrRemoved
+		if strings.Contains(refused.Text, errRemoved.Error()) {
+			cause = ErrExpelled
+		}
 		return fmt.Errorf("%w, says node %s: nothing in %s was touched; to use this machine again, join the ring as a new node in an empty directory, and delete this one when it is no longer needed; a revoked node may start again after osteon node uncordon, unless the keys were rotated since",
-			ErrRemoved, st.m.topo.Label(a.from), st.m.cfg.Dir)
+			cause, st.m.topo.Label(a.from), st.m.cfg.Dir)
 	case a.err != nil:
 		return nil
 	}

@@ -15,7 +15,7 @@ const prior = study({ ...patient, slices: 2, date: "20240301", description: `Pri
 const letter = file({
   ...ct.shared,
   "00080016": ["UI", "1.2.840.10008.5.1.4.1.1.104.1"], "00080018": ["UI", newUID()], "00080060": ["CS", "DOC"],
-  "0008103E": ["LO", "Letter"], "0020000E": ["UI", newUID()], "00200011": ["IS", 9],
+  "0008103E": ["LO", "Letter"], "0020000E": ["UI", newUID()], "00200011": ["IS", 9], "0040A493": ["CS", "VERIFIED"],
   "00420011": ["OB", Buffer.from("%PDF-1.4 Dear Mr Zimmerli")], "00420012": ["LO", "application/pdf"],
 });
 const phone = { viewport: { width: 375, height: 720 }, hasTouch: true, isMobile: true };
