@@ -12,7 +12,7 @@ import (
 
 // A route's summary tells whether it changes anything. The audit repository must hear the same.
 func TestTheRepositoryHearsWhatEachRouteDoes(t *testing.T) {
-	reads := regexp.MustCompile(`^(Call|Check (a|an|that|the)|Compare|Count|List|Name|Preview|Report|Show|Stream|Try|Verify) `)
+	reads := regexp.MustCompile(`^(Call|Check (a|an|that|the)|Compare|Count|List|Name|Preview|Report|Say|Show|Stream|Try|Verify) `)
 	changeOrAlert := regexp.MustCompile(`EventActionCode="[CUD]"|"110113"`)
 	for _, route := range table(handlers{}) {
 		r := audit.Record{Action: string(route.Action), Operation: route.Method + " " + route.Path}
