@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"log/slog"
 	"runtime/debug"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -17,7 +14,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/identity"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -73,9 +70,7 @@ func TestRejectionNoteOutlastsAFailedRead(t *testing.T) {
 // One whose only copy is damaged does not wait for ever, though.
 func TestDamagedRejectionNoteDoesNotWait(t *testing.T) {
 	t.Parallel()
-	jobs := job.New(job.Config{Now: time.Now, Log: slog.New(slog.DiscardHandler)})
-	m := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, e *erasure.Config) {
-		d.Jobs = jobs
+	m := newCluster(t, []string{"a"}, func(_ *dicomsvc.Config, e *erasure.Config) {
 		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == errorfs.OpFileReadAt && bytes.Contains(debug.Stack(), []byte("(*ranged).Read")) {
 				return io.EOF // the segment was cut short
@@ -85,8 +80,8 @@ func TestDamagedRejectionNoteDoesNotWait(t *testing.T) {
 	}).nodes[0]
 	m.mustPut(rejectionNote(t, "113037", "1.2", "1.2.1", "1.2.99.1", "1.2.1.1"))
 	m.c.settled()
-	if !slices.ContainsFunc(jobs.Statuses(), func(s job.Status) bool { return strings.Contains(s.Cause, "rejects nothing") }) {
-		t.Error("no job reports the note")
+	if asked, err := identity.IsDisputed(t.Context(), m.cat, "1.2"); !asked || err != nil {
+		t.Errorf("nobody is asked about the note: %v", err)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
@@ -27,6 +28,7 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // rejectionNote builds a Key Object Selection document titled with a code of DCM that refers to instances of one series.
@@ -588,6 +590,62 @@ func TestADeletionEndsAfterThirtyDays(t *testing.T) {
 		}
 		if err != nil || got != step.want {
 			t.Errorf("after %d days the studies %s are stored, want %s: %v", step.days, got, step.want, err)
+		}
+	}
+}
+
+func TestADeletionTakesOnlyWhatWasMeant(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
+		d.RingTime = func(context.Context) (time.Time, error) { return time.Now().AddDate(0, 0, int(ahead.Load())), nil }
+	})
+	a, ctx := c.nodes[0], t.Context()
+	deletions := curate.Deletions{Service: a.archive.Curation()}
+	for _, series := range []string{"1.2.1", "1.2.2", "1.2.3"} {
+		a.mustPut(object(t, "1.2", series, series+".1", 1000, "P1"))
+		if err := deletions.Begin(ctx, administrator, curate.Removal{Study: "1.2", Series: series}, "test", true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a.mustPut(object(t, "1.2", "1.2.3", "1.2.3.1", 2000, "P1"))
+	c.settled()
+	if err := a.archive.Restore(ctx, administrator, curate.Removal{Study: "1.2", Series: "1.2.1"}); err != nil {
+		t.Fatal(err)
+	}
+	ahead.Store(31)
+	if err := deletions.Finish(ctx); err == nil || !strings.Contains(err.Error(), "new content") {
+		t.Errorf("the deletion of a series that has changed: %v", err)
+	}
+	for uid, want := range map[string]int{"1.2.1.1": 1, "1.2.2.1": 0, "1.2.3.1": 2} {
+		if versions, _ := a.archive.Ring().Records().Reader().Locate(ctx, uid); len(versions) != want {
+			t.Errorf("%s has %d versions, want %d", uid, len(versions), want)
+		}
+	}
+}
+
+func TestARefusedNoteOutlastsARestoration(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, []string{"a"}, func(*dicomsvc.Config, *erasure.Config) {})
+	a, ctx := c.nodes[0], t.Context()
+	a.mustPut(object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1"))
+	c.settled()
+	if err := a.archive.Ring().Propose(ctx, setting.Edition.Put(catalog.EditionClosed)); err != nil {
+		t.Fatal(err)
+	}
+	reader := a.archive.Ring().Records().Reader()
+	note := &catalog.Instance{StudyInstanceUID: "1.2", SOPInstanceUID: "1.2.1.1"} // any object can stand for it
+	cfg := backlog.Config{Ring: a.archive.Ring(), Catalog: a.cat, Now: time.Now}
+	if err := backlog.ApplyNote(ctx, cfg, note, []catalog.Removal{{Study: "1.9", Instances: []string{"1.9.1.1"}}}); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		err := a.archive.Reject(ctx, administrator, curate.Removal{Study: "1.2", Instances: []string{"1.2.1.1"}}, "113001")
+		if err = errors.Join(err, a.archive.Restore(ctx, administrator, curate.Removal{Study: "1.2"})); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := reader.ServedAs(ctx, note.SOPInstanceUID); err == nil {
+			t.Fatal("the refused note is shown")
 		}
 	}
 }

@@ -53,10 +53,11 @@ func (q *Queue) enforceNote(ctx context.Context, item *catalog.AddItem) error {
 	named, err := q.readNote(ctx, item)
 	if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrLimit) {
 		q.cfg.Log.Error("rejection note cannot be read and rejects nothing", "version", item.Instance.Version, "err", err)
-		// No success is ever reported, because a later note does not make up for this one.
-		q.cfg.Ring.Jobs().Report(context.WithoutCancel(ctx), "apply rejection notes", fmt.Errorf("a rejection note cannot be read and rejects nothing; "+
-			"ask its sender %q what it named, use osteon study reject, and restart this node to end the warning", item.Instance.CallingAE))
-		return nil
+		note := &item.Instance
+		return identity.AskAboutNote(ctx, q.cfg.Catalog, q.cfg.Ring, identity.Doubt{
+			Study: note.StudyInstanceUID, Patients: []catalog.PatientKey{note.PatientKey}, At: q.cfg.Now().UTC(),
+			Why: cmp.Or(note.Sender(), "A program") + " has sent a rejection note that cannot be read. Ask the sender what it named, reject that, and answer keep.",
+		}, note.SOPInstanceUID)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNoteUnreadable, err)
@@ -104,9 +105,13 @@ func ApplyNote(ctx context.Context, cfg Config, note *catalog.Instance, named []
 				return err
 			}
 		}
-		// A note that is shown would act in each archive that gets its study.
+		// A note that is shown would act in each archive that gets its study. The first rejection tells a
+		// rescue that the note does not count. The second, by the note itself, outlasts a restoration.
 		own := catalog.Removal{Study: note.StudyInstanceUID, Instances: []string{note.SOPInstanceUID}}
-		commands, by = []catalog.Command{catalog.Reject{Removal: own, Reason: catalog.RejectedForSafety}}, cfg.Ring.AsSystem()
+		commands, by = []catalog.Command{
+			catalog.Reject{Removal: own, Reason: catalog.RejectedForSafety},
+			catalog.Reject{Removal: own, Reason: catalog.RejectedForSafety, Note: note.SOPInstanceUID, NoteStudy: note.StudyInstanceUID},
+		}, cfg.Ring.AsSystem()
 	}
 	_, _, err = cfg.Catalog.Do(ctx, by, commands...)
 	return err

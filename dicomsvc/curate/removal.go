@@ -1,7 +1,6 @@
 package curate
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -93,7 +92,7 @@ func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal
 		return err
 	}
 	keep, err := s.keepRestored(ctx, p, what.Study)
-	if err = cmp.Or(err, Deletions{s}.cancel(ctx, what.Study)); err != nil {
+	if err != nil {
 		return err
 	}
 	var notes []catalog.Note
@@ -102,7 +101,10 @@ func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal
 			return err
 		}
 	}
-	if err := s.decideRemoval(ctx, p, access.Restore, what.Study, append([]catalog.Command{catalog.Restore{Removal: what}}, keep...)...); err != nil || len(notes) == 0 {
+	if err := s.decideRemoval(ctx, p, access.Restore, what.Study, append([]catalog.Command{catalog.Restore{Removal: what}}, keep...)...); err != nil {
+		return err
+	}
+	if err := (Deletions{s}).cancel(ctx, what); err != nil || len(notes) == 0 { // a deletion that stays refuses what is shown
 		return err
 	}
 	if err := s.noteRestored(ctx, p, what.Study, notes); err != nil {
@@ -141,7 +143,7 @@ func (s *Service) Readmit(ctx context.Context, p catalog.Principal, what Removal
 	if err := s.decideRemoval(ctx, p, access.Readmit, what.Study, catalog.Readmit{Removal: what}); err != nil {
 		return err
 	}
-	return Deletions{s}.cancel(ctx, what.Study)
+	return Deletions{s}.cancel(ctx, what)
 }
 
 // Hold keeps a study from being deleted until Release is called with the ID that it returns. Errors: ErrDenied, ErrNotFound

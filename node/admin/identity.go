@@ -175,7 +175,10 @@ func (h *identityAPI) settle(c call, req Answer) (Correction, error) {
 	}
 	if identity.Answer(req.Answer) == identity.AnswerReject { // first, so that a failure leaves the question open
 		d, err := h.identities.Doubt(c.ctx, c.by, id)
-		if err = cmp.Or(err, curate.ObeyNotes(c.ctx, h.fix.curate, c.by, d)); err != nil {
+		if err == nil {
+			err = curate.ObeyNotes(c.ctx, h.fix.curate, c.by, d)
+		}
+		if err != nil {
 			return Correction{}, err
 		}
 	}

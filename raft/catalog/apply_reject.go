@@ -315,7 +315,14 @@ func (s *state) turnNote(uid string, seen noted, on bool) error {
 
 // dropCause takes back what a note did to instances of a study. A note among them that nothing else rejects counts again.
 func (s *state) dropCause(study string, uids []string, note string, seen noted) error {
+	isClosed, err := s.reached(EditionClosed)
+	if err != nil {
+		return err
+	}
 	for _, uid := range uids {
+		if uid == note && isClosed { // a note that names itself stays hidden
+			continue
+		}
 		c, err := s.causes(study, uid)
 		if err != nil {
 			return err

@@ -17,5 +17,7 @@ type Deletion struct {
 	Why       string                `json:"why,omitempty"`
 	By        string                `json:"by"`
 	ByKind    catalog.PrincipalKind `json:"by_kind"`
-	At        time.Time             `json:"at"`
+	At        time.Time             `json:"at"` // ring time
+	// Newest is the latest arrival among the versions that were meant.
+	Newest time.Time `json:"newest,omitzero"`
 }
