@@ -14,7 +14,6 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/internal/voucher"
-	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/flow"
@@ -272,8 +271,7 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	if req.annotation {
 		*patient = item.PatientKey
 	}
-	if p := req.Principal; item.CallingAE == "" && p.Door == access.DoorDICOMweb && p.Kind != catalog.PrincipalPerson && !req.OwnNote &&
-		!query.IsAcquired(&item.Instance, header.String(dicom.Modality)) {
+	if p := req.Principal; item.CallingAE == "" && p.Door == access.DoorDICOMweb && p.Kind != catalog.PrincipalPerson && !req.OwnNote {
 		item.CallingAE = catalog.ProgramMark
 	}
 	other := stored != nil && stored.Instance.Version != item.Instance.Version

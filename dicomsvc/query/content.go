@@ -49,19 +49,10 @@ func RankOfClass(class string) access.Content {
 // IsCapture reports whether a SOP class is one of Secondary Capture.
 func IsCapture(class string) bool { return strings.HasPrefix(class+".", "1.2.840.10008.5.1.4.1.1.7.") }
 
-// IsAcquired reports whether the catalog's facts show that an object is an image or a waveform as a modality
-// took it. A capture's Image Type says nothing, because programs copy it from the image that they read.
-func IsAcquired(in *catalog.Instance, modality string) bool {
-	if IsCapture(in.SOPClassUID) {
-		return slices.Contains([]string{"ES", "XC", "GM", "SM", "OP"}, modality)
-	}
-	name := dicom.SOPClassName(in.SOPClassUID)
-	set, err := dicom.Decode(in.Attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
-	if err != nil || !strings.Contains(name, "Image") && !strings.Contains(name, "Waveform") {
-		return false
-	}
-	kind := set.Strings(dicom.ImageType)
-	return len(kind) == 0 || kind[0] == "ORIGINAL" || slices.Contains(kind, "PRIMARY")
+// IsImageOrWaveform reports whether the standard gives a SOP class either name.
+func IsImageOrWaveform(class string) bool {
+	name := dicom.SOPClassName(class)
+	return strings.Contains(name, "Image") || strings.Contains(name, "Waveform")
 }
 
 // Withheld returns the series and instances of a study that a content leaves out. For a link it adds the reports

@@ -5,11 +5,11 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicom"
 	questions "osteon/dicomsvc/identity"
+	"osteon/dicomsvc/query"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -73,8 +73,7 @@ func (s suspects) decided(c catalog.Command) {
 
 // isInQuestion reports whether an object of a study may describe images that went to another patient.
 func (s suspects) isInQuestion(study, class string) bool {
-	name := dicom.SOPClassName(class)
-	return s.reports[study] && !strings.Contains(name, "Image") && !strings.Contains(name, "Waveform")
+	return s.reports[study] && !query.IsImageOrWaveform(class)
 }
 
 func (s suspects) report(r *Report) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/hl7"
@@ -138,6 +139,9 @@ func TestALinkHasOnlyWhatWasAcquiredSignedOrImported(t *testing.T) {
 			{"AI", []any{dicom.SOPClassUID, capture}, false}, {"CT", []any{dicom.SOPClassUID, capture}, false},
 			{"program", []any{dicom.SOPClassUID, capture}, false}, {"", []any{dicom.SOPClassUID, capture}, true},
 			{"SCOPE", []any{dicom.SOPClassUID, capture, dicom.Modality, "ES"}, true},
+			{"AI", []any{dicom.SOPClassUID, capture, dicom.Modality, "ES"}, false}, {"program", []any{dicom.SOPClassUID, capture, dicom.Modality, "ES"}, false},
+			{"AI", []any{dicom.ImageType, `DERIVED\PRIMARY`}, false}, {"program", []any{dicom.ImageType, `DERIVED\PRIMARY`}, false},
+			{"CT2", []any{dicom.ImageType, ""}, true}, {"MAMMO", []any{dicom.ImageType, `DERIVED\PRIMARY`, dicom.Modality, "MG"}, true},
 			{"FILMS", []any{dicom.SOPClassUID, capture, dicom.ConversionType, "DF"}, true},
 			{"AI", []any{dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.66.4", dicom.Modality, "SEG"}, false},
 			{"AI", []any{dicom.SOPClassUID, pdf, dicom.Modality, "DOC"}, false}, {"program", []any{dicom.SOPClassUID, pdf, dicom.Modality, "DOC"}, false},
@@ -148,6 +152,7 @@ func TestALinkHasOnlyWhatWasAcquiredSignedOrImported(t *testing.T) {
 				d.by, d.device = catalog.Principal{Kind: catalog.PrincipalAnonymous, Door: access.DoorDICOMweb}, ""
 			}
 			n := fmt.Sprint(i + 10)
+			time.Sleep(time.Second)
 			d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, exam, n, "ELM", func(set *dicom.Dataset) {
 				for _, el := range dicom.ItemWith(row.values...).Elements {
 					set.Set(el)
@@ -158,6 +163,19 @@ func TestALinkHasOnlyWhatWasAcquiredSignedOrImported(t *testing.T) {
 					d.Errorf("%v from %q is among the %s: %v", row.values, row.sender, listing, !row.isShown)
 				}
 			}
+		}
+		d.must(d.machine.Node().Archive().Reject(d.Context(), sender, curate.Removal{Study: exam, Series: exam + ".18"}, "113001"))
+		if list := d.get(b, "dicom-web/studies/"+exam+"/series", 200); strings.Contains(list, `"ES"`) {
+			d.Errorf("a service's picture has taken the place of a rejected one: %s", list)
+		}
+		d.by, d.device = sender, "AI"
+		d.store("ct-small.dcm", dicom.ExplicitVRLittleEndian, exam, "99", "ELM", func(set *dicom.Dataset) {
+			set.SetStrings(dicom.SeriesInstanceUID, exam+".10")
+			set.SetStrings(dicom.InstanceNumber, "99")
+			set.SetStrings(dicom.ImageType, "DERIVED", "SECONDARY")
+		})
+		if got := strings.Count(d.get(b, "dicom-web/studies/"+exam+"/series/"+exam+".10/instances", 200), `"00080018"`); got != 1 {
+			d.Errorf("a series lists %d images after a service has added a picture to it", got)
 		}
 	})
 }

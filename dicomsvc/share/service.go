@@ -73,7 +73,7 @@ func New(cfg Config) *Service {
 	}
 	cfg.Projects.AddUser(s.linkUsing)
 	s.caches.Store(new(caches))
-	query.RankWith(cfg.Archive.Queries(), reports.Rank)
+	query.RankWith(cfg.Archive.Queries(), reports.NewRanker())
 	return s
 }
 

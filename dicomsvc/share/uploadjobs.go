@@ -38,7 +38,10 @@ func (s *Uploads) remind(ctx context.Context, u *upload) error {
 	}
 	ask, err := question.Ask(ctx, identity.Doubt{At: s.cfg.Now().UTC(), Why: "The upload " + u.id() + " has waited since " +
 		u.Arrived.Format(time.DateOnly) + ". Accept or discard it on the console's Import page."})
-	return cmp.Or(err, s.ring.Records().Commit(ctx, s.ring.AsSystem(), ask))
+	if err != nil {
+		return err
+	}
+	return s.ring.Records().Commit(ctx, s.ring.AsSystem(), ask)
 }
 
 // eachWhole returns a step that handles the whole uploads. One failure holds up no other upload.

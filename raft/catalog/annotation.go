@@ -13,8 +13,8 @@ const (
 	// AnnotationMark ends the CallingAE of an annotation. Journals, packs and rescues keep that
 	// field. The mark is longer than an AE title, so a sender cannot set it.
 	AnnotationMark = `\saved annotation`
-	// ProgramMark is the CallingAE of an object that a program has sent by STOW-RS, and that is no acquired
-	// image. What a person has imported has no CallingAE.
+	// ProgramMark is the CallingAE of an object that a program has sent by STOW-RS. What a person has
+	// imported has no CallingAE.
 	ProgramMark = `\sent by a program`
 	// EditionAnnotations is the edition from which every node obeys the mark.
 	EditionAnnotations = 6

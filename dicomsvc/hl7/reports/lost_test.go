@@ -60,7 +60,7 @@ func TestALostReportStopsNeitherAMarkNorItsOwnImport(t *testing.T) {
 		put("1.2.3.2", "")
 		put("1.2.3.3", "1.2.3.2.1")
 
-		if _, err := reports.Rank(h.Context(), c.Reader, a.Source(), study); err == nil {
+		if _, err := reports.NewRanker()(h.Context(), c.Reader, a.Source(), study); err == nil {
 			h.Fatal("the lost report can still be read")
 		}
 		if got := reports.ReplacedByDevices(h.Context(), c.Reader, a.Source(), study); got["1.2.3.2.1"] != "1.2.3.3" {
@@ -75,7 +75,7 @@ func TestALostReportStopsNeitherAMarkNorItsOwnImport(t *testing.T) {
 		var result importer.Result
 		h.must(files.Import(h.Context(), system, importer.Request{Name: "a", Body: bytes.NewReader(file)}, func(r importer.Result) { result = r }))
 		h.must(a.Backlog().AwaitStudy(h.Context(), study))
-		if _, err := reports.Rank(h.Context(), c.Reader, a.Source(), study); err != nil {
+		if _, err := reports.NewRanker()(h.Context(), c.Reader, a.Source(), study); err != nil {
 			h.Errorf("the import ends with %+v, and a read with %v", result, err)
 		}
 	})

@@ -3,7 +3,6 @@ package reports
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"osteon/dicomsvc/access"
@@ -13,33 +12,22 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Rank says which content includes each series of a study that is not images. It is a query.Ranker.
-// If a header cannot be read, it returns the error together with what the others say.
-func Rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string) (query.Ranks, error) {
-	return rank(ctx, r, source, study, map[string]string{})
-}
-
 // ReplacedByDevices maps each instance that a device has replaced to the series of its current version.
 // It also has each series in which all instances are replaced. It passes over a header that cannot be
 // read, because a report must not hold up a search.
 func ReplacedByDevices(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string) map[string]string {
 	successors := map[string]string{}
-	_, _ = rank(ctx, r, source, study, successors)
+	if all, err := catalog.ClassesOfSeries(ctx, r, study); err == nil {
+		_, _ = rank(ctx, r, source, study, all, query.Ranks{}, successors)
+	}
 	return successors
 }
 
-// rank is Rank. It also fills in successors, as ReplacedByDevices describes them.
-func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string, successors map[string]string) (query.Ranks, error) {
-	all, err := catalog.ClassesOfSeries(ctx, r, study)
-	if err != nil {
-		return nil, err
-	}
-	ranks := query.Ranks{}
+// rank adds a study's reports and other notes to ranks. It also fills in successors, as ReplacedByDevices
+// describes them.
+func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study string, all []catalog.SeriesClasses,
+	ranks query.Ranks, successors map[string]string) (_ query.Ranks, unread error) {
 	var notes, ours []*catalog.Match // from devices, and from HL7
-	unread := rankPictures(ctx, r, source, study, all, ranks)
-	if unread != nil && !errors.Is(unread, errUnreadPicture) {
-		return nil, unread
-	}
 	for _, series := range all {
 		q := &catalog.Query{Level: catalog.LevelImage, Keys: []catalog.Key{key(dicom.StudyInstanceUID, study), key(dicom.SeriesInstanceUID, series.UID)}}
 		if catalog.IsNote(series.Modality) || !slices.ContainsFunc(series.Classes, isImage) {
@@ -60,7 +48,7 @@ func rank(ctx context.Context, r *catalog.Reader, source *retrieve.Source, study
 		}
 	}
 	if source != nil {
-		unread = cmp.Or(rankByHeaders(ctx, r, source, notes, ranks, successors), unread)
+		unread = rankByHeaders(ctx, r, source, notes, ranks, successors)
 	}
 	for _, m := range notes { // a series leaves if one of its instances does
 		if rank, series := ranks[m.SOPInstanceUID], ranks[m.SeriesInstanceUID]; series != "" && !rank.Includes(series) {

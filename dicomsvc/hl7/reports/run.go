@@ -267,7 +267,10 @@ func (s *Service) try(ctx context.Context, record rec.Row, h head) error {
 		ask, err := questionOf(s.cfg.Catalog.Reader, h).Ask(ctx, identity.Doubt{Message: h.Message, Patients: h.Patients[:1], At: s.cfg.Now().UTC(),
 			Why: "A report has waited for its images since " + h.Received.Format(time.DateOnly) + ". If its study has another accession number, " +
 				"attach the study to its order. Otherwise let the report wait, or drop it."})
-		if err = cmp.Or(err, s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsSystem(), ask)); err != nil {
+		if err == nil {
+			err = s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsSystem(), ask)
+		}
+		if err != nil {
 			return err
 		}
 	}
