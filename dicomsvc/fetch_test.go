@@ -13,8 +13,10 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/raft/setting"
 )
 
 const ctImage = "1.2.840.10008.5.1.4.1.1.2"
@@ -24,6 +26,7 @@ type formerArchive struct {
 	dimse.Unsupported
 	objects map[string][]byte // by SOP Instance UID
 	noGet   bool
+	deliver func() // answers a C-MOVE, if it is set
 }
 
 func (f *formerArchive) Associate(_ context.Context, r *dul.Request) dimse.Decision {
@@ -72,7 +75,33 @@ func (f *formerArchive) Get(_ context.Context, r *dimse.GetRequest, g *dimse.Get
 }
 
 func (f *formerArchive) Move(context.Context, *dimse.MoveRequest, *dimse.Progress) dimse.Result {
+	if f.deliver != nil {
+		f.deliver()
+		return dimse.Result{}
+	}
 	return dimse.Result{Status: dimse.StatusUnknownDestination}
+}
+
+func TestTheSecondTitleOfAnArchiveIsAnArchiveToo(t *testing.T) {
+	t.Parallel()
+	image := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
+	former := &formerArchive{objects: map[string][]byte{"1.2.3.1.1": image}, noGet: true}
+	var m *member
+	former.deliver = func() {
+		request := ingest.PutRequest{Principal: administrator, CallingAE: "FORMER_SCU", TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(image)}
+		if _, err := m.archive.Put(t.Context(), request); err != nil {
+			t.Error(err)
+		}
+	}
+	call := serveAE(t, former)
+	m = newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) { cfg.Call, cfg.AETitle = call, "RING" }).nodes[0]
+	if got, err := m.archive.Fetch(t.Context(), exchange.FetchRequest{Principal: administrator, AE: "FORMER", StudyInstanceUID: "1.2.3"}, nil); err != nil || got.Received != 1 {
+		t.Fatalf("%+v, %v", got, err)
+	}
+	eventually(t, "the title is marked", func() bool {
+		isMarked, _ := setting.Archives.Key("FORMER_SCU").Get(m.cat)
+		return isMarked
+	})
 }
 
 // TestFetchCountsEveryInstance: what is here or was deleted here stays as it is, what this node refuses is named with the reason, and so is what is to be

@@ -244,3 +244,26 @@ func TestACorrectionDoesNotGoBackToItsSource(t *testing.T) {
 		w.wantReceived(vna, 0)
 	})
 }
+
+func TestAMovedImageIsAQuestionAboutTheArchiveThatHasIt(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		vna, id := w.forwarded("CT")
+		w.store("CT", "2.25.102", 1, 1)
+		w.stabilize("2.25.102")
+		w.wantReceived(vna, 3)
+		vna.set(func() {
+			vna.finds = []*dicom.Dataset{dicom.ItemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.SOPInstanceUID, study+".1.2")}
+		})
+		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"`+study+`","instance":"`+study+`.1.2","toStudy":"2.25.102","why":"test"}`)
+		time.Sleep(5 * time.Minute)
+		w.await(id, failsWith("an image that was moved"))
+
+		vna.set(func() { vna.finds = nil })
+		w.ask(officer, 200, `POST /corrections/1/undo {"why":"test"}`)
+		time.Sleep(5 * time.Minute)
+		list, err := w.queue().All().List(w.Context(), officer, dispatch.Filter{Kind: "forward", Study: "2.25.102"})
+		if err != nil || len(list.Entries) != 1 || !failsWith("an image that was moved")(list.Entries[0].Entry) {
+			w.Errorf("after the undo, the study of the copy has %+v, %v", list, err)
+		}
+	})
+}

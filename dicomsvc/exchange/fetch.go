@@ -11,7 +11,6 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -22,7 +21,6 @@ import (
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
-	"osteon/raft/setting"
 )
 
 // Studies come from other archives by C-GET, or by C-MOVE to this ring where the other one takes no C-GET. Which instances there are it is asked first, so that
@@ -191,7 +189,7 @@ func (s *Session) FetchFiled(ctx context.Context, r FetchRequest, filing Filing,
 	if err != nil {
 		return f.result, err
 	}
-	f.markArchive(ctx)
+	f.markArchive(ctx, f.AE)
 	f.Issuer = cmp.Or(f.cfg.Guard.Directory().Sender(catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}).Issuer, f.Issuer)
 	if taker := f.cfg.Taker; taker != nil && filing.isCopy {
 		copied.DefaultIssuer, f.Issuer = f.Issuer, cmp.Or(copied.Issuer(), f.Issuer)
@@ -396,17 +394,6 @@ func (f *fetch) take(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResp
 	return dimse.StoreResponse{}
 }
 
-// markArchive tells the routes that the AE's old studies are no new work. A reader must get a study
-// without a quorum too, so the next fetch makes up for a failure.
-func (f *fetch) markArchive(ctx context.Context) {
-	mark := setting.Archives.Key(f.AE)
-	if isMarked, _ := mark.Get(f.cfg.Catalog); !isMarked {
-		soon, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
-		defer cancel()
-		_, _, _ = f.cfg.Catalog.Do(soon, f.Principal, mark.Put(true))
-	}
-}
-
 // store stores an instance in the name of the AE.
 func (f *fetch) store(ctx context.Context, r ingest.PutRequest) (ingest.PutResult, error) {
 	r.Principal, r.CallingAE, r.Body = catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}, f.AE, f.paced(r.Body)
@@ -457,6 +444,9 @@ func (f *fetch) conclude(ctx context.Context, wrong error) error {
 			return errors.Join(wrong, ctx.Err())
 		case <-time.After(fetchLook):
 		}
+	}
+	if f.result.By == FetchByMove {
+		f.markSenders(ctx, asked)
 	}
 	why := notSent
 	if wrong != nil {

@@ -51,6 +51,8 @@ type outcome struct {
 	// withheld and web are those of a Copy.
 	withheld string
 	web      remote.Finder
+	// strays are the queries for the images that have left the study one by one.
+	strays []*dicom.Dataset
 }
 
 // A Copy is what a route knows of a receiver's copy of a study, after a correction.
@@ -126,6 +128,9 @@ func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (wh
 	if o.isKept && isReplaced { // C-FIND cannot tell two versions of an image apart
 		return ErrKept.Error(), nil
 	}
+	if o.strays, err = s.strays(ctx, d.Study, o.shown); err != nil {
+		return "", refusedBy(err)
+	}
 	switch why, err := s.ask(ctx, d, o); {
 	case err == nil:
 		return why, nil
@@ -135,6 +140,8 @@ func (s *Deliverer) whyOutdated(ctx context.Context, d *Delivery, o outcome) (wh
 		return "", queue.Unchecked(e.Error)
 	case o.isKept:
 		return ErrKept.Error(), nil
+	case len(o.strays) > 0:
+		return "it may still have " + strayImage, nil
 	case o.withheld != "":
 		return o.withheld + ", so it is not sent again", nil
 	case slices.ContainsFunc(o.shown, func(in *retrieve.Instance) bool { return isOrigin(in) && in.Whose().Refiled }):
@@ -210,11 +217,50 @@ func (s *Deliverer) ask(ctx context.Context, d *Delivery, o outcome) (why string
 			return why, err
 		}
 	}
+	for _, keys := range o.strays {
+		for match, err := range finder.Find(ctx, keys) {
+			if err != nil {
+				return "", err
+			} else if uid := match.String(dicom.SOPInstanceUID); uid == cmp.Or(keys.String(dicom.SOPInstanceUID), uid) {
+				why = "it still has " + strayImage
+			}
+		}
+	}
+	if why != "" {
+		return why, nil
+	}
 	lacksSeries := slices.ContainsFunc(o.all, func(in *retrieve.Instance) bool { return !found[in.SeriesInstanceUID] })
 	if o.isKept && lacksSeries && (!found[d.Study] || len(found) > 1) { // some AEs list no series
 		return ErrKept.Error(), nil
 	}
 	return "", nil
+}
+
+const strayImage = "an image that was moved to another study"
+
+// strays returns a query for the original of each image that was moved out of a study, and for the copy
+// of each whose move into it was undone. No rejection note names them.
+func (s *Deliverer) strays(ctx context.Context, study string, shown []*retrieve.Instance) (queries []*dicom.Dataset, _ error) {
+	made, err := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, study)
+	for _, c := range made {
+		if !c.Image {
+			continue
+		}
+		series, uid := c.Series, ""
+		if !c.Undone() && c.Study == study {
+			original, err := s.cfg.Catalog.Find(ctx, c.Version)
+			if status.IsNotFound(err) {
+				continue
+			} else if err != nil {
+				return nil, err
+			}
+			series, uid = original.Instance.SeriesInstanceUID, original.Instance.SOPInstanceUID
+		} else if !c.Undone() || c.ToUID != study || slices.ContainsFunc(shown, func(in *retrieve.Instance) bool { return in.SeriesInstanceUID == series }) {
+			continue
+		}
+		queries = append(queries, dicom.ItemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, series, dicom.SOPInstanceUID, uid))
+	}
+	return queries, err
 }
 
 // askLevel compares the AE's matches of one level with the ring's, and adds their UIDs to found.

@@ -21,8 +21,6 @@ const (
 	unreadableFor = time.Minute
 	// routesWaitFor is how long routes wait while the rules for devices cannot be applied.
 	routesWaitFor = 5 * time.Minute
-	// newWorkDays is the age up to which a study from another archive is routed. It spans a weekend.
-	newWorkDays = 3
 	// clockSlack allows for the clock of the node that has received a series.
 	clockSlack = 10 * time.Minute
 

@@ -236,7 +236,7 @@ func TestAnOldStudyOfAnotherArchiveTriggersNoRoute(t *testing.T) {
 		w.expect()
 		w.store(1, "CT", "CT1")
 		w.expect("ct 1")
-		for age, want := range map[int64]bool{-1: true, 0: false, newWorkDays: false, newWorkDays + 1: true} {
+		for age, want := range map[int64]bool{-1: true, 0: false, setting.NewWorkDays: false, setting.NewWorkDays + 1: true} {
 			st := &study{fields: map[string]any{"age_days": age}, parts: map[source]content{{sender: "OLD"}: {}}}
 			if got, err := st.isFromOldArchive(w.cat); got != want || err != nil {
 				w.Errorf("at an age of %d days: %t, %v", age, got, err)

@@ -73,7 +73,7 @@ func (st *study) all() content { return st.content(func(source) bool { return tr
 // isFromOldArchive reports whether an old study came from an archive that the ring fetches from, and has got
 // no acquired image from elsewhere. A recent one is new work, because scanners may still send to such an archive.
 func (st *study) isFromOldArchive(settings setting.Source) (isCopied bool, _ error) {
-	if age := st.fields["age_days"].(int64); age >= 0 && age <= newWorkDays {
+	if age := st.fields["age_days"].(int64); age >= 0 && age <= setting.NewWorkDays {
 		return false, nil
 	}
 	for from := range st.parts {

@@ -82,3 +82,6 @@ var (
 	// WorklistFrom is the interval at which another system's worklist is fetched, by AE title.
 	WorklistFrom = Family[time.Duration]{"worklist/from/", duration}
 )
+
+// NewWorkDays is the age up to which a study from one of the Archives is routed. It spans a weekend.
+const NewWorkDays = 3
