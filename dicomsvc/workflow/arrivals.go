@@ -35,6 +35,7 @@ const suppliedWhy = "the order supplies what the images lack"
 func (a Arrivals) Run(ctx context.Context) {
 	c, isFollowing := a.Service.cfg.Catalog, false
 	var change, event uint64
+	late := lateOrders{Arrivals: a}
 	owner := func(ring job.Ring) bool {
 		owns := job.OneNode("arrivals")(ring) && c.Reached(catalog.EditionArrivals)
 		isFollowing = isFollowing && owns
@@ -56,7 +57,7 @@ func (a Arrivals) Run(ctx context.Context) {
 				return nil
 			},
 		})
-		return errors.Join(err, a.followSteps(ctx, &event))
+		return errors.Join(err, a.followSteps(ctx, &event), late.follow(ctx))
 	}})
 }
 
@@ -164,6 +165,9 @@ func (a Arrivals) finishOrders(ctx context.Context, uid string) error {
 		if isNew && !needsMPPS && !isRestless && isImaged(entry, orders, uid, refs) {
 			m.Study, m.Images, m.Until = uid, refs.Images, max(startOf(entry), a.Service.today())
 			changes, keys[m.entry] = append(changes, imagedTable.Put(m)), true
+		} else if m.covers(entry) && m.Study == uid && refs.Images > m.Images && !isRestless { // they are not new if the order moves
+			m.Images = refs.Images
+			changes = append(changes, imagedTable.Put(m))
 		}
 	}
 	if err := cfg.Ring.Records().Apply(ctx, changes...); err != nil {

@@ -271,16 +271,44 @@ func (a *applier) finish(ctx context.Context, jobs []*job) error {
 }
 
 // questionAbout returns the changes that ask about a failed message, or end the question after a replay.
-func (a *applier) questionAbout(ctx context.Context, r *record) ([]rec.Change, error) {
-	question := questionOf(a.cfg.Catalog.Reader, r.ID)
+func (in *Inbox) questionAbout(ctx context.Context, r *record) ([]rec.Change, error) {
+	question := questionOf(in.cfg.Catalog.Reader, r.ID)
 	if r.State == Failed {
-		ask, err := question.Ask(ctx, identity.Doubt{Message: r.ID, Patients: r.patientKeys(), At: a.cfg.Now().UTC(), Why: fmt.Sprintf(
+		ask, err := question.Ask(ctx, identity.Doubt{Message: r.ID, Patients: r.patientKeys(), At: in.cfg.Now().UTC(), Why: fmt.Sprintf(
 			"The message %s from %s was acknowledged, but it was not applied: %s. Correct the cause and apply it again, or drop it.", r.Type, r.Sender, r.Error)})
 		return []rec.Change{ask}, err
 	} else if r.State == Waiting || r.Replays == 0 {
 		return nil, nil
 	}
 	return question.End(ctx)
+}
+
+// askAboutFailed asks about the messages that an earlier release, or a restore to an earlier time, has
+// left as failed.
+func (in *Inbox) askAboutFailed(ctx context.Context) error {
+	if !in.owns() || !in.cfg.Catalog.Reached(catalog.EditionClosed) {
+		return nil
+	}
+	var asks []rec.Change
+	for r, err := range in.candidates(ctx, &Filter{State: Failed}, "", "") {
+		if err != nil {
+			return err
+		} else if r.State != Failed {
+			continue
+		}
+		isAsked, _, err := questionOf(in.cfg.Catalog.Reader, r.ID).State(ctx)
+		if err == nil && !isAsked {
+			var ask []rec.Change
+			ask, err = in.questionAbout(ctx, r)
+			asks = append(asks, ask...)
+		}
+		if err != nil {
+			return err
+		} else if len(asks) == PageMax {
+			break
+		}
+	}
+	return in.cfg.Ring.Records().Apply(ctx, asks...)
 }
 
 func (a *applier) postpone(j *job) {

@@ -115,7 +115,8 @@ func (in *Inbox) Run(ctx context.Context) {
 	loops.Go(func() { (&applier{Inbox: in, retries: map[string]retry{}}).run(ctx) })
 	loops.Go(func() { in.cfg.Ring.Run(ctx, in.cfg.Ring.Records().Upkeep()...) })
 	loops.Go(func() {
-		in.cfg.Ring.Run(ctx, cluster.Job{Name: "file reports without a quorum", Every: idleCheck, Step: in.applyEarly})
+		in.cfg.Ring.Run(ctx, cluster.Job{Name: "file reports without a quorum", Every: idleCheck, Step: in.applyEarly},
+			cluster.Job{Name: "ask about failed HL7 messages", Every: time.Minute, Step: in.askAboutFailed})
 	})
 	loops.Wait()
 }

@@ -210,6 +210,11 @@ func TestFailuresAndReplays(t *testing.T) {
 			}
 		}
 		wantQuestion(true)
+		archive := w.ring.Node("a1").Node().Archive()
+		asBefore, err := identity.Unfiled{Catalog: archive.Ring().Records().Reader(), Kind: identity.FailedMessage, Key: failed.ID}.End(w.Context())
+		w.check(errors.Join(err, archive.Ring().Records().Apply(w.Context(), asBefore...))) // an earlier release asked nobody
+		time.Sleep(2 * time.Minute)
+		wantQuestion(true)
 		e, err := in.Replay(w.Context(), operator, failed.ID)
 		wantQuestion(false)
 		if err != nil || e.State != inbox.Applied || e.Error != "" || e.Effect != "Did fault." || e.Replays != 1 || e.ID != failed.ID {

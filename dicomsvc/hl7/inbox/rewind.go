@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc/hl7"
-	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -53,20 +52,4 @@ func checkRewound(c *catalog.Reader, r *record) error {
 	default:
 		return err
 	}
-}
-
-// awaitsReplay reports whether a restore has held a message back less than Keep ago.
-func awaitsReplay(s rec.Source, id string) (bool, error) {
-	var r *record
-	p, err := setting.Rewound.Get(s.Catalog)
-	if err == nil {
-		r, err = lookup(s.Catalog.Work).record(s.Context, id)
-	}
-	if status.IsNotFound(err) {
-		return false, nil
-	} else if err != nil {
-		return false, err
-	}
-	now, err := s.Catalog.Time(s.Context)
-	return r.Error == errRewound.Error() && now.Sub(p.Until) < Keep, err
 }

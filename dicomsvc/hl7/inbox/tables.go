@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/identity"
 	rec "osteon/dicomsvc/internal/record"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -78,10 +79,14 @@ func stillWaits(s rec.Source, id string) (bool, error) {
 	if waits := strings.HasPrefix(t.Index, indexWaiting); waits || err != nil {
 		return waits, err
 	}
-	if isAsked, answer, err := questionOf(s.Catalog, id).State(s.Context); isAsked && answer != identity.AnswerDrop || err != nil {
-		return true, err
+	if isAsked, answer, err := questionOf(s.Catalog, id).State(s.Context); isAsked || err != nil {
+		return answer != identity.AnswerDrop, err
 	}
-	return awaitsReplay(s, id)
+	r, err := lookup(s.Catalog.Work).record(s.Context, id)
+	if status.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil && r.State == Failed, err // askAboutFailed has yet to see it
 }
 
 func questionOf(r *catalog.Reader, id string) identity.Unfiled {
