@@ -41,11 +41,16 @@ func openAuditStore(m *member.Member) *audit.Store {
 	return audit.Open(audit.Config{FS: m.Vault().FS(), Dir: m.Path(member.AuditDir), Log: m.Env().Log})
 }
 
+// flush sends all records to the other nodes.
+func (a auditLog) flush(ctx context.Context) {
+	a.recorder.Flush()
+	a.replicas.Flush(ctx)
+}
+
 // close sends the last records to the other nodes, and closes the store. A failure of the store is
 // logged, and does not change how the node ends.
 func (a auditLog) close(ctx context.Context, m *member.Member) {
-	a.recorder.Flush()
-	a.replicas.Flush(context.WithoutCancel(ctx))
+	a.flush(context.WithoutCancel(ctx))
 	err := a.store.Close()
 	if err != nil {
 		m.Env().Log.Error("audit store not closed cleanly", "err", err)

@@ -80,7 +80,8 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	n.restorer = n.newRestorer()
 	n.duties = safety.NewDuties(safety.DutiesConfig{
 		Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow, Repair: n.archive.Repairer().Status,
-		Callers: func() map[string]time.Time { return n.servers.SCP().Callers() },
+		Callers:    func() map[string]time.Time { return n.servers.SCP().Callers() },
+		FlushAudit: n.audit.flush,
 	})
 	if err := n.openServers(); err != nil {
 		return nil, errors.Join(err, n.archive.Close(), n.audit.store.Close(), m.Close())

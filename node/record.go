@@ -24,6 +24,7 @@ func (n *Node) newRecorder(store *audit.Store) *recorder.Recorder {
 		Store: store, Node: self.Name, Site: string(self.Site), Refuse: n.cfg.Audit.Refuses(), Now: n.env.Now, Log: n.env.Log,
 		Jobs: n.member.Jobs(), KeepQueries: n.cfg.Audit.Syslog.To != "",
 		Unwritten: store.Unwritten, HandOver: n.audit.replicas.HandOver,
+		IsLeaving: func() bool { return n.duties != nil && n.duties.IsLeaving() },
 		PatientOf: func(ctx context.Context, uid string) catalog.PatientKey {
 			return patientOf(ctx, n.archive.Backlog(), uid)
 		},

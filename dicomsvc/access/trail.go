@@ -136,9 +136,8 @@ func (g *Guard) recordable(act Action) error {
 	if g.cfg.Trail == nil || act == Observe || act == Operate || act == Audit {
 		return nil
 	}
-	if g.cfg.Trail.Refusal() != nil {
-		return fmt.Errorf("%w: this node cannot write audit records and audit.on_failure is refuse; use another node, and run osteon doctor at this one",
-			status.ErrResources)
+	if why := g.cfg.Trail.Refusal(); why != nil {
+		return fmt.Errorf("%w: %w", status.ErrResources, why)
 	}
 	return nil
 }

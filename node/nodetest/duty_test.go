@@ -14,7 +14,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	guard "osteon/dicomsvc/access"
 	"osteon/dicomsvc/rescue"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/node"
 	"osteon/node/config"
@@ -71,9 +73,16 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 				t.Errorf("%s is asked to keep data: %t", m.Name, m.Data)
 			}
 		}
+		leaver := s.node("c1").Node().Archive().Guard()
+		recordRead(t, s.node("c1"), "alice")
 		if r, err = s.change("b1", "c1", "remove", safety.DutyRequest{}); err != nil || r.Lost != 0 || r.Copies+r.Shards != 0 {
 			t.Fatalf("remove: %+v, %v", r, err)
 		}
+		call, err := leaver.Begin(catalog.Principal{Kind: catalog.PrincipalAnonymous}, guard.Retrieve)
+		if call.End(t.Context(), err); !errors.Is(err, status.ErrResources) {
+			t.Errorf("a read whose record the ring would never get: %v", err)
+		}
+		wantReaders(t, s.node("a1"), 5*time.Second, "alice")
 		s.ring.Await("c1 out of Raft, and ended by the refusal of the others", func() bool {
 			return len(s.node("a1").Node().Ring().Servers()) == 2 && s.node("c1").Node() == nil
 		})

@@ -167,8 +167,17 @@ func (du *Duties) answerLeave(ctx context.Context, _ place.NodeID, req member.Re
 				return nil, member.Refuse(member.CodeUnavailable, "%v", err)
 			}
 		}
+		du.closing.Add(1)
+		defer time.AfterFunc(leaveHold, func() { du.closing.Add(-1) })
+		du.flush(ctx)
 	}
 	return json.Marshal(du.recentCallers())
+}
+
+// IsLeaving reports whether this node is drained, and is being removed or would not hear of its removal.
+func (du *Duties) IsLeaving() bool {
+	return du.closing.Load() > 0 ||
+		du.isDrained.Load() && !slices.ContainsFunc(du.topo.Placed(), func(n place.Node) bool { return n.Live && n.ID != du.id.Node })
 }
 
 func (du *Duties) recentCallers() map[string]time.Time {

@@ -75,6 +75,8 @@ type DutiesConfig struct {
 	Repair func() repair.Status
 	// Callers returns the last call of each AE at this node, in a new map. It may be nil.
 	Callers func() map[string]time.Time
+	// FlushAudit sends this node's audit records to the others.
+	FlushAudit func(context.Context)
 }
 
 // Duties takes nodes and sites out of service and back. It assesses each change first, and refuses
@@ -87,9 +89,11 @@ type Duties struct {
 	seal     func(context.Context, string) error
 	repair   func() repair.Status
 	callers  func() map[string]time.Time
+	flush    func(context.Context)
 
 	isDrained atomic.Bool  // the last duty before any removal
 	leaving   atomic.Int32 // removals for which this node refuses stores
+	closing   atomic.Int32 // those for which it refuses every call
 	refills   int          // passes of Run's drain that found unsealed studies
 }
 
@@ -97,7 +101,7 @@ type Duties struct {
 func NewDuties(cfg DutiesConfig) *Duties {
 	return &Duties{
 		view: cfg.Assessor.view, assessor: cfg.Assessor, policy: cfg.Assessor.policy,
-		journal: cfg.Journal, seal: cfg.Seal, repair: cfg.Repair, callers: cfg.Callers,
+		journal: cfg.Journal, seal: cfg.Seal, repair: cfg.Repair, callers: cfg.Callers, flush: cfg.FlushAudit,
 	}
 }
 

@@ -47,7 +47,7 @@ type Store interface {
 	Retain(ctx context.Context, now, cutoff time.Time) (int64, error)
 }
 
-// Config is the input of New. Every field but Refuse, Marked, KeepQueries, Unwritten, HandOver and Jobs is required.
+// Config is the input of New. Every field but Refuse, IsLeaving, Marked, KeepQueries, Unwritten, HandOver and Jobs is required.
 type Config struct {
 	Store Store
 	// Node and Site name this node in its records.
@@ -66,6 +66,8 @@ type Config struct {
 	HandOver  func(context.Context, []audit.Record) error
 	// Refuse has the Guard refuse calls while records cannot be written.
 	Refuse bool
+	// IsLeaving has the Guard refuse calls while their records may be destroyed with the node's keys.
+	IsLeaving func() bool
 	// KeepQueries holds the terms of recent searches in memory, for Recorder.QueryOf.
 	KeepQueries bool
 	Now         func() time.Time
@@ -389,8 +391,11 @@ func (rec *Recorder) State() State {
 
 // Refusal implements access.Trail.
 func (rec *Recorder) Refusal() error {
-	if !rec.cfg.Refuse {
-		return nil
+	switch {
+	case rec.cfg.IsLeaving != nil && rec.cfg.IsLeaving():
+		return errors.New("this node is leaving the ring, which would not get its audit records; use another node")
+	case rec.cfg.Refuse && rec.State().Err != nil:
+		return errors.New("this node cannot write audit records and audit.on_failure is refuse; use another node, and run osteon doctor at this one")
 	}
-	return rec.State().Err
+	return nil
 }
