@@ -20,6 +20,8 @@ type InitRequest struct {
 	// save that key to. If it is empty, the key is only returned.
 	Escrow      bool
 	RecoveryKey string
+	// Recipient is the public key of a recovery key that was made elsewhere. No new key is made then.
+	Recipient string
 }
 
 // InitResult says what Init made.
@@ -45,7 +47,7 @@ type InitResult struct {
 // config.ErrUsage for a bad name or backup, member.ErrNodeExists.
 func Init(ctx context.Context, cfg config.Config, env config.Env, req InitRequest) (InitResult, error) {
 	env = env.Filled()
-	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, RestoreAudit: restoreAudit, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey})
+	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, RestoreAudit: restoreAudit, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey, Recipient: req.Recipient})
 	self, err := member.Create(ctx, cfg, env, member.CreateRequest{RingName: req.RingName, NodeName: req.NodeName, Site: req.Site, Seed: from})
 	if err != nil {
 		return InitResult{}, err

@@ -9,6 +9,7 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
 	"osteon/node"
 	"osteon/node/config"
@@ -24,6 +25,7 @@ type initCmd struct {
 	Survive string `help:"Failure that stored studies must survive: node, site, site+node or two-sites. Default: the strongest level that the ring can meet."`
 
 	recoveryKeyFlag
+	RecoveryPublicKey string `help:"Public key (age1..., from age-keygen) of a recovery key that you have made elsewhere. The node then never sees the key." placeholder:"KEY"`
 	onceFlag
 }
 
@@ -81,12 +83,18 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	if err := c.checkOutside(cfg.Dir); err != nil {
 		return err
 	}
+	recipient := parse.Trim(c.RecoveryPublicKey)
+	if recipient != "" {
+		if _, err := rescue.Lock(io.Discard, []string{recipient}, ""); err != nil || c.SaveRecoveryKey != "" {
+			return fmt.Errorf("%w: give --recovery-public-key the line that age-keygen -y prints, and leave out --save-recovery-key", term.ErrUsage)
+		}
+	}
 	if err := g.prepareDir(cfg); err != nil {
 		return err
 	}
 	result, err := node.Init(ctx, cfg, config.Env{}, node.InitRequest{
 		RingName: parse.Trim(c.Ring), NodeName: parse.Trim(c.Name), Site: site, Backup: backup,
-		Escrow: true, RecoveryKey: c.SaveRecoveryKey,
+		Escrow: true, RecoveryKey: c.SaveRecoveryKey, Recipient: recipient,
 	})
 	if err != nil {
 		return err
@@ -96,7 +104,7 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 		printRestored(w, result.Restored)
 		fmt.Fprintf(w, "Root key: %s\n  %s\n", result.RootKey, result.RootKeyNote)
 		if printRecoveryKey(w, result.RecoveryKey, result.RecoveryKeyText); result.RecoveryKeyNote == "" {
-			fmt.Fprintln(w, "The automatic key backup is on. The old ring's recovery key or identity opens it.")
+			fmt.Fprintln(w, "The automatic key backup is on. The recovery key or identity that you already have opens it.")
 		}
 		serve, at := g.next(c.listenFlags)
 		fmt.Fprintf(w, "Next: %s\nTo add a node, create a join token: osteon token create%s --site %s\n", serve, at, result.Site)

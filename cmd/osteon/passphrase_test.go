@@ -108,6 +108,13 @@ func TestInitHandsOverARecoveryKey(t *testing.T) {
 	if made.RecoveryKey != "" || made.Site != "a" || made.Name != "a1" || !isAbsent(filepath.Join(a.Dir, keys.RecoveryKeyFile)) {
 		t.Fatalf("init: %+v", made)
 	}
+	const public = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+	for key, want := range map[string]int{public: 0, public[:20]: exitUsage} {
+		r := osteon(t, "init", "--dir", dir+"/"+key, "--link", freeAddress(t), "--recovery-public-key", key)
+		if r.code != want || strings.Contains(r.out, "AGE-SECRET-KEY") || want == 0 && !strings.Contains(r.out, "backup is on") {
+			t.Errorf("init with the public key %s: %+v", key, r)
+		}
+	}
 	if r := osteon(t, "init", "--dir", dir+"/b", "--save-recovery-key", dir+"/b/key"); r.code != exitUsage {
 		t.Errorf("a recovery key in the node's directory: %d %s", r.code, r.err)
 	}

@@ -26,8 +26,8 @@ func (c restoreBeginCmd) request() (r node.RestoreRequest, err error) {
 	switch {
 	case c.Identity == "":
 		return r, fmt.Errorf("%w: --in-place needs --identity with the recovery key", term.ErrUsage)
-	case c.Survive+c.SaveRecoveryKey+c.PassphraseFile != "":
-		return r, fmt.Errorf("%w: --in-place keeps the ring's settings and keys; leave out --survive, --save-recovery-key and --passphrase-file", term.ErrUsage)
+	case c.Survive+c.SaveRecoveryKey+c.RecoveryPublicKey+c.PassphraseFile != "":
+		return r, fmt.Errorf("%w: --in-place keeps the ring's settings and keys; leave out --survive, --save-recovery-key, --recovery-public-key and --passphrase-file", term.ErrUsage)
 	}
 	if r.Site, err = parse.Site(place.SiteID(c.Site)); err != nil {
 		return r, fmt.Errorf("%w: --site: %w", term.ErrUsage, err)

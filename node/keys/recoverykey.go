@@ -57,14 +57,15 @@ func RecoveryKeyPlaces(fs vfs.FS, dir string) (besideRoot, inDir string) {
 }
 
 // beginEscrow turns on the automatic key backup of a new ring. It saves the recovery key to a path,
-// or else returns it. A ring that was restored with recipients keeps them, and gets a key only with a path.
-func beginEscrow(ctx context.Context, m *member.Member, path string) (text string, err error) {
-	recipients, err := setting.Escrow.Get(m.Catalog())
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return "", err
+// or else returns it. It makes none if it is given a recipient. A ring that was restored with recipients keeps
+// them, and gets a key only with a path.
+func beginEscrow(ctx context.Context, m *member.Member, path, recipient string) (text string, err error) {
+	recipients, unread := setting.Escrow.Get(m.Catalog())
+	if unread != nil && !errors.Is(unread, catalog.ErrNotFound) {
+		return "", unread
 	}
-	var recipient string
 	switch {
+	case recipient != "":
 	case path != "": // this file is the caller's, even if root acts as the node's user
 		recipient, err = SaveRecoveryKey(vfs.Root(m.Env().FS), path)
 	case len(recipients) > 0:

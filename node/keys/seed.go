@@ -19,6 +19,8 @@ type SeedConfig struct {
 	// save that key to. If it is empty, the key is only returned.
 	Escrow      bool
 	RecoveryKey string
+	// Recipient is the public key of a recovery key that was made elsewhere. No new key is made then.
+	Recipient string
 }
 
 // A Seed is the member.Seed of one new ring.
@@ -52,7 +54,7 @@ func (s *Seed) Apply(ctx context.Context, m *member.Member) error {
 		err = s.cfg.RestoreAudit(ctx, m, s.backup.rest, &s.backup.done)
 	}
 	if err == nil && s.cfg.Escrow {
-		s.recoveryKey, err = beginEscrow(ctx, m, s.cfg.RecoveryKey)
+		s.recoveryKey, err = beginEscrow(ctx, m, s.cfg.RecoveryKey, s.cfg.Recipient)
 	}
 	return err
 }

@@ -10,6 +10,8 @@ advertise: ""                   # osteon-%d.site-a.hospital.example:7400
 # needs a join token (osteon token create --site SITE --valid 24h) in a secret, then found=false and the replicas wanted:
 #   kubectl create secret generic osteon-tokens --from-literal=b-0=TOKEN --from-literal=b-1=TOKEN
 found: false
+# found=true needs the public key of your recovery key, so that the key reaches no pod and no log: age-keygen -o recovery.key
+recoveryPublicKey: ""
 tokens: osteon-tokens
 
 storage: 1Ti

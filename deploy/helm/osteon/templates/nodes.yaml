@@ -111,6 +111,7 @@ spec:
           args:
             {{- if .Values.found }}
             - init
+            - --recovery-public-key={{ required "found=true needs recoveryPublicKey, see values.yaml; leave found out once the ring exists" .Values.recoveryPublicKey }}
             {{- else }}
             - join
             - "@/tokens/$(POD_NAME)"
