@@ -35,6 +35,7 @@ test("an admin adds and changes a profile, and downloads a study under it", asyn
   await press(page, "Edit trial");
   await page.getByLabel("Age, sex, size and weight").check();
   await press(page, "Review changes");
+  await page.getByRole("dialog").getByText(/The profile lets more out/).waitFor();
   await type(page, "Reason", "test");
   await press(page, "Save changes");
   await page.getByRole("cell", { name: "times of day; Age, sex" }).waitFor();

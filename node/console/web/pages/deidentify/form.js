@@ -54,13 +54,23 @@ export function editProfile(was) {
 
 /**
  * @param {Profile} profile
+ * @returns {Promise<Content>} A warning if the settings let more out than the stored ones.
+ */
+async function widening(profile) {
+  const { warning } = await post("/api/v1/dry-run/deidentify/profiles/{name}", profile, { path: { name: profile.name } });
+  return warning ? note(warning) : null;
+}
+
+/**
+ * @param {Profile} profile
  * @returns {Promise<boolean>}
  */
 function confirmEdit(profile) {
   return confirmChange({
     title: `Change ${profile.name}?`, verb: "Save changes", undoable: true,
-    effect: () => ({
+    effect: async () => ({
       content: [
+        await widening(profile),
         h("p", null, "Links, routes and waiting studies with this profile follow these settings from now on. Pseudonyms stay the same."),
         facts([
           ["Retains", retained(profile)], ["Leaves unchecked", allowed(profile)],
