@@ -13,6 +13,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/config"
+	"osteon/node/health"
 	"osteon/node/history"
 	"osteon/node/internal/language"
 	"osteon/node/listen"
@@ -98,5 +99,5 @@ func (n *Node) registryJobs() []cluster.Job {
 		note := func(ctx context.Context) error { return n.registry.NoteCharsets(ctx, ring.Propose) }
 		jobs = append(jobs, cluster.Job{Name: "note the character sets of listed AEs", First: time.Second, Every: time.Minute, Step: note})
 	}
-	return jobs
+	return append(jobs, health.SlowChecks(ring, n.member.Catalog(), n.registry, n.env.Now)...)
 }

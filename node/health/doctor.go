@@ -35,6 +35,7 @@ func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	rep.examineKeys(note)
 	rep.examineKeyLock(note)
 	examineRights(&rep.cfg, note)
+	examineBackfill(ctx, rep.cat, note)
 	rep.packKeys.examine(ctx, note)
 	found = append(found, rep.concerns(ctx)...)
 	found = append(found, rep.examineJobs(ctx)...)
